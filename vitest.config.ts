@@ -12,7 +12,7 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { isGate, isNightly } from './test/harness/seed.js';
+import { isGate, isNightly } from './test/harness/seed.ts';
 
 const longTests = 'test/**/*.long.test.ts';
 const slowTests = 'test/**/*.slow.test.ts';
@@ -48,8 +48,8 @@ class SlowestFirst extends BaseSequencer {
 }
 
 export default defineConfig({
-  // Under this export condition, our packages resolve to their sources.
-  ssr: { resolve: { conditions: ['quorate-source', 'node', 'development|production'] } },
+  // The examples and benchmarks import `quorate`, which tsconfig.json maps to its source.
+  resolve: { tsconfigPaths: true },
   test: {
     // The native storage bindings load once per process, and not at all in a second thread.
     pool: 'forks',

@@ -2,7 +2,7 @@ version: 2
 
 updates:
   - package-ecosystem: npm
-    directories: [/, /scripts/site]
+    directories: [/, /scripts/api-docs, /scripts/site]
     schedule:
       interval: weekly
     # Versions are pinned exactly.

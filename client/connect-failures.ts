@@ -1,9 +1,9 @@
 /** Classifies and reports the failed attempts of a client from `createClient` to open its first connection. */
-import type { DeferredCaller } from './calls/deferred-caller.js';
-import type { SharedDeps } from './connect.js';
-import { backoffMs } from './core/backoff.js';
-import { isQuorateError, isUnavailable, LOGIN_CODES, messageOf, QuorateError } from './core/quorate-error.js';
-import { isTlsFailure } from './transport/connect-failure.js';
+import type { DeferredCaller } from './calls/deferred-caller.ts';
+import type { SharedDeps } from './connect.ts';
+import { backoffMs } from './core/backoff.ts';
+import { isQuorateError, isUnavailable, LOGIN_CODES, messageOf, QuorateError } from './core/quorate-error.ts';
+import { isTlsFailure } from './transport/connect-failure.ts';
 
 /** An unreachable cluster is logged after this time, so that a short race at startup logs nothing. */
 const QUIET_MS = 5_000;

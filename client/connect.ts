@@ -1,12 +1,12 @@
 /** The composition root: creates the parts of a client and wires them together. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
-import { NO_VERIFICATION } from '#common/connection-settings.js';
-import { parseEndpoints } from '#common/endpoints.js';
-import { Admin, type AdminClient } from './admin/admin.js';
-import type { AdminRpcDeps } from './admin/rpc.js';
-import { retryLoop } from './calls/retry-loop.js';
-import { Client, type ClientDeps } from './client.js';
+import { NO_VERIFICATION } from '../common/connection-settings.ts';
+import { parseEndpoints } from '../common/endpoints.ts';
+import { Admin, type AdminClient } from './admin/admin.ts';
+import type { AdminRpcDeps } from './admin/rpc.ts';
+import { retryLoop } from './calls/retry-loop.ts';
+import { Client, type ClientDeps } from './client.ts';
 import {
   ADMIN_OPTIONS,
   type AdminOptions,
@@ -18,11 +18,11 @@ import {
   tlsOf,
   usesWorker,
   type WithPasswordFile,
-} from './api/connect-options.js';
-import { leaseWarning } from './api/lease-event.js';
-import { CLIENT_NAME_HEADER, encodeClientName, shortClientName } from '#common/client-name.js';
-import { checkBytesOfAnyRealm, Requests } from './api/requests.js';
-import { StatusEmitter } from './api/status.js';
+} from './api/connect-options.ts';
+import { leaseWarning } from './api/lease-event.ts';
+import { CLIENT_NAME_HEADER, encodeClientName, shortClientName } from '../common/client-name.ts';
+import { checkBytesOfAnyRealm, Requests } from './api/requests.ts';
+import { StatusEmitter } from './api/status.ts';
 import {
   connectionChannel,
   dropChannel,
@@ -30,45 +30,45 @@ import {
   leaseChannel,
   retryChannel,
   TracedCaller,
-} from './api/tracing.js';
-import type { Caller, CallOptions, ClientCaller, ClientState } from './calls/caller.js';
-import { CredentialSource } from './calls/credentials.js';
-import { DroppedCalls } from './calls/dropped-calls.js';
-import { type Connectivity, createConnectivity } from './calls/connectivity.js';
-import { History, type HistoryChange, historyWarning } from './calls/history.js';
-import { LeaseKeeper } from './calls/stream/lease-keeper.js';
-import { OpenStreams } from './calls/stream/member-stream.js';
-import { GrantNotices } from './calls/session/grant-notices.js';
-import { SessionCaller, type SessionCallerOptions } from './calls/session/session-caller.js';
-import { UnaryCaller } from './calls/unary-caller.js';
-import { streamRange } from './calls/stream/range-stream.js';
-import { WatchStream, type WatchStreamOptions } from './calls/stream/watch-stream.js';
-import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/waiting.js';
-import { WatchStarts } from './calls/watch-starts.js';
-import { describeWrongPort } from './calls/wrong-port.js';
-import { isRecord, wrongType } from './core/argument-types.js';
-import { environmentSettings } from './core/environment.js';
-import type { Revision } from './core/ids.js';
-import { LoadControl } from './core/load-control.js';
-import { MemberTime } from './core/member-time.js';
-import { checkMs } from './core/numbers.js';
-import { checkOptions, type KnownOptions } from './core/option-names.js';
-import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
-import { TokenMonitor } from './core/token-monitor.js';
-import { systemClock } from './lib/clock.js';
-import { guardedLogger } from './lib/guarded-logger.js';
-import { createWarningLogger, silentLogger } from './lib/logger.js';
-import { clientRandom, randomId } from './lib/random.js';
-import { Admission } from './recipes/runtime/admission.js';
-import { hasFakeTimers, WorkReports } from './recipes/reports/work-reports.js';
-import { GrpcTransport } from './transport/grpc-transport.js';
-import type { Transport } from './transport/transport.js';
-import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
-import { loadCredentials } from './load-credentials.js';
-import { readPassword } from './transport/password-file.js';
-import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
-import { namespaceFrom } from './wire/key-range.js';
-import { WorkerKeeper } from './calls/renewer/worker-keeper.js';
+} from './api/tracing.ts';
+import type { Caller, CallOptions, ClientCaller, ClientState } from './calls/caller.ts';
+import { CredentialSource } from './calls/credentials.ts';
+import { DroppedCalls } from './calls/dropped-calls.ts';
+import { type Connectivity, createConnectivity } from './calls/connectivity.ts';
+import { History, type HistoryChange, historyWarning } from './calls/history.ts';
+import { LeaseKeeper } from './calls/stream/lease-keeper.ts';
+import { OpenStreams } from './calls/stream/member-stream.ts';
+import { GrantNotices } from './calls/session/grant-notices.ts';
+import { SessionCaller, type SessionCallerOptions } from './calls/session/session-caller.ts';
+import { UnaryCaller } from './calls/unary-caller.ts';
+import { streamRange } from './calls/stream/range-stream.ts';
+import { WatchStream, type WatchStreamOptions } from './calls/stream/watch-stream.ts';
+import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/waiting.ts';
+import { WatchStarts } from './calls/watch-starts.ts';
+import { describeWrongPort } from './calls/wrong-port.ts';
+import { isRecord, wrongType } from './core/argument-types.ts';
+import { environmentSettings } from './core/environment.ts';
+import type { Revision } from './core/ids.ts';
+import { LoadControl } from './core/load-control.ts';
+import { MemberTime } from './core/member-time.ts';
+import { checkMs } from './core/numbers.ts';
+import { checkOptions, type KnownOptions } from './core/option-names.ts';
+import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.ts';
+import { TokenMonitor } from './core/token-monitor.ts';
+import { systemClock } from './lib/clock.ts';
+import { guardedLogger } from './lib/guarded-logger.ts';
+import { createWarningLogger, silentLogger } from './lib/logger.ts';
+import { clientRandom, randomId } from './lib/random.ts';
+import { Admission } from './recipes/runtime/admission.ts';
+import { hasFakeTimers, WorkReports } from './recipes/reports/work-reports.ts';
+import { GrpcTransport } from './transport/grpc-transport.ts';
+import type { Transport } from './transport/transport.ts';
+import { type InProcessMember, MemoryTransport } from './transport/memory-transport.ts';
+import { loadCredentials } from './load-credentials.ts';
+import { readPassword } from './transport/password-file.ts';
+import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.ts';
+import { namespaceFrom } from './wire/key-range.ts';
+import { WorkerKeeper } from './calls/renewer/worker-keeper.ts';
 
 const TIMEOUT_MS = 5_000;
 const NAME_WORDS = 2;

@@ -1,9 +1,9 @@
 /** Creates a client at once, and opens its first connection in the background. */
-import { CONNECT_OPTIONS, type ConnectOptions, type WithPasswordFile } from './api/connect-options.js';
-import type { CallerEvent } from './calls/caller.js';
-import { DeferredCaller } from './calls/deferred-caller.js';
-import { pause } from './calls/waiting.js';
-import type { Client } from './client.js';
+import { CONNECT_OPTIONS, type ConnectOptions, type WithPasswordFile } from './api/connect-options.ts';
+import type { CallerEvent } from './calls/caller.ts';
+import { DeferredCaller } from './calls/deferred-caller.ts';
+import { pause } from './calls/waiting.ts';
+import type { Client } from './client.ts';
 import {
   assembleClient,
   connectOnce,
@@ -11,13 +11,13 @@ import {
   type InProcessServer,
   type SharedDeps,
   withEnvironment,
-} from './connect.js';
-import { ConnectFailures } from './connect-failures.js';
-import { invalid } from './core/numbers.js';
-import { checkOptions, type NamesOf } from './core/option-names.js';
-import { messageOf, QuorateError } from './core/quorate-error.js';
-import { silentLogger } from './lib/logger.js';
-import { TlsMaterial } from './transport/tls-credentials.js';
+} from './connect.ts';
+import { ConnectFailures } from './connect-failures.ts';
+import { invalid } from './core/numbers.ts';
+import { checkOptions, type NamesOf } from './core/option-names.ts';
+import { messageOf, QuorateError } from './core/quorate-error.ts';
+import { silentLogger } from './lib/logger.ts';
+import { TlsMaterial } from './transport/tls-credentials.ts';
 
 /** Options of {@link createClient}: those of `connect`, except the two that limit its wait. */
 export interface CreateClientOptions extends Omit<ConnectOptions, 'connectTimeout' | 'signal'> {

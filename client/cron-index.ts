@@ -1,12 +1,12 @@
 /** The entry point of `@quorate/client/cron`. */
-import { checkObject, wrongType } from './core/argument-types.js';
-import type { Client } from './client.js';
-import type { ClusterCron as Coordinated } from './recipes/cron/cluster-cron.js';
-import { checkInstalledNodeCron } from './recipes/cron/installed-node-cron.js';
-import type { CronOptions } from './recipes/cron/spec.js';
+import { checkObject, wrongType } from './core/argument-types.ts';
+import type { Client } from './client.ts';
+import type { ClusterCron as Coordinated } from './recipes/cron/cluster-cron.ts';
+import { checkInstalledNodeCron } from './recipes/cron/installed-node-cron.ts';
+import type { CronOptions } from './recipes/cron/spec.ts';
 
-export type { RunCoordinator } from './recipes/cron/cluster-cron.js';
-export type { CronRun } from './recipes/cron/run.js';
+export type { RunCoordinator } from './recipes/cron/cluster-cron.ts';
+export type { CronRun } from './recipes/cron/run.ts';
 
 /** Options of {@link clusterCron}. They mean the same as for `client.cron`, but the rule is passed to `node-cron`. */
 export interface ClusterCronOptions

@@ -1,6 +1,6 @@
-import type { ClientState } from './calls/caller.js';
-import { wrongType } from './core/argument-types.js';
-import type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/expiring/expiring-locks.js';
+import type { ClientState } from './calls/caller.ts';
+import { wrongType } from './core/argument-types.ts';
+import type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/expiring/expiring-locks.ts';
 
 /** A global symbol, because the functions can come from another copy of this package. */
 const OWNED_LOCKS = Symbol.for('@quorate/client/owned-locks');

@@ -1,6 +1,6 @@
 /** The main entry point of `@quorate/client`. */
-export type { Admin, AdminClient } from './admin/admin.js';
-export type { Access, Auth, Permission, Roles, Users } from './admin/auth.js';
+export type { Admin, AdminClient } from './admin/admin.ts';
+export type { Access, Auth, Permission, Roles, Users } from './admin/auth.ts';
 export type {
   ClusterEvent,
   CollectedMember,
@@ -9,13 +9,13 @@ export type {
   MemberReport,
   PeerReport,
   Timings,
-} from './admin/diagnosis.js';
-export type { Alarm, Alarms, Backup, HistoryHash, Maintenance, MemberStatus } from './admin/maintenance.js';
-export type { Member, Members } from './admin/members.js';
-export type { AdminCallOptions, AdminRpc, RpcService, UnaryRpc } from './admin/rpc.js';
-export type { ResponseHeader } from './admin/values.js';
-export type { AdminOptions, ConnectOptions, WithPasswordFile } from './api/connect-options.js';
-export { Client, type ClientStats } from './client.js';
+} from './admin/diagnosis.ts';
+export type { Alarm, Alarms, Backup, HistoryHash, Maintenance, MemberStatus } from './admin/maintenance.ts';
+export type { Member, Members } from './admin/members.ts';
+export type { AdminCallOptions, AdminRpc, RpcService, UnaryRpc } from './admin/rpc.ts';
+export type { ResponseHeader } from './admin/values.ts';
+export type { AdminOptions, ConnectOptions, WithPasswordFile } from './api/connect-options.ts';
+export { Client, type ClientStats } from './client.ts';
 export type {
   Entry,
   EntryBatch,
@@ -32,7 +32,7 @@ export type {
   Reporting,
   ReportingBatch,
   ScannedEntry,
-} from './api/keyspace.js';
+} from './api/keyspace.ts';
 export type {
   Expected,
   Kv,
@@ -42,15 +42,15 @@ export type {
   ScanOptions,
   SwapResult,
   UpdateResult,
-} from './api/kv.js';
-export type { Lease, LeaseGrantOptions, Leases } from './api/lease.js';
-export { isLive } from './api/liveness.js';
-export { isReady } from './api/readiness.js';
-export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
-export type { Status } from './api/status.js';
-export type { ConnectionTrace, DialReason, ReuseReason } from './core/connection-trace.js';
-export type { RequestTrace, WatchTrace, WorkTrace } from './api/tracing.js';
-export type { Codec } from './api/typed-values.js';
+} from './api/kv.ts';
+export type { Lease, LeaseGrantOptions, Leases } from './api/lease.ts';
+export { isLive } from './api/liveness.ts';
+export { isReady } from './api/readiness.ts';
+export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.ts';
+export type { Status } from './api/status.ts';
+export type { ConnectionTrace, DialReason, ReuseReason } from './core/connection-trace.ts';
+export type { RequestTrace, WatchTrace, WorkTrace } from './api/tracing.ts';
+export type { Codec } from './api/typed-values.ts';
 export {
   add,
   type AddOptions,
@@ -73,71 +73,71 @@ export {
   type Results,
   type Txn,
   type TxnResult,
-} from './api/txn.js';
-export type { Watch, WatchBatch, WatchOptions } from './api/watch.js';
-export { type ProgressOptions, reportProgress } from './api/progress.js';
-export { whenHeld } from './api/when-held.js';
-export type { Credentials, FileCredentials } from './calls/credentials.js';
-export { callError } from './calls/call-faults.js';
-export type { PlainOptions } from './core/plain-options.js';
-export type { CallOptions, ClientState } from './calls/caller.js';
-export type { HistoryChange } from './calls/history.js';
-export type { CronJob, CronRun } from './recipes/cron/run.js';
-export type { RunState } from '#common/recipes/schedule-records.js';
-export type { Schedule } from './recipes/cron/schedule.js';
-export type { PastRun, ScheduleInfo, Schedules } from './recipes/cron/schedules.js';
-export type { CronOptions, IntervalCronOptions } from './recipes/cron/spec.js';
-export { connect, createAdmin, type InProcessServer } from './connect.js';
-export { createClient, type CreateClientOptions } from './create-client.js';
-export type { ErrorCode } from './core/error-code.js';
-export type { AcquireOptions } from './recipes/locks/acquire.js';
-export type { Barrier, EnterOptions, Presence } from './recipes/barriers/barrier.js';
+} from './api/txn.ts';
+export type { Watch, WatchBatch, WatchOptions } from './api/watch.ts';
+export { type ProgressOptions, reportProgress } from './api/progress.ts';
+export { whenHeld } from './api/when-held.ts';
+export type { Credentials, FileCredentials } from './calls/credentials.ts';
+export { callError } from './calls/call-faults.ts';
+export type { PlainOptions } from './core/plain-options.ts';
+export type { CallOptions, ClientState } from './calls/caller.ts';
+export type { HistoryChange } from './calls/history.ts';
+export type { CronJob, CronRun } from './recipes/cron/run.ts';
+export type { RunState } from '../common/recipes/schedule-records.ts';
+export type { Schedule } from './recipes/cron/schedule.ts';
+export type { PastRun, ScheduleInfo, Schedules } from './recipes/cron/schedules.ts';
+export type { CronOptions, IntervalCronOptions } from './recipes/cron/spec.ts';
+export { connect, createAdmin, type InProcessServer } from './connect.ts';
+export { createClient, type CreateClientOptions } from './create-client.ts';
+export type { ErrorCode } from './core/error-code.ts';
+export type { AcquireOptions } from './recipes/locks/acquire.ts';
+export type { Barrier, EnterOptions, Presence } from './recipes/barriers/barrier.ts';
 export type {
   CampaignOptions,
   Election,
   Leader,
   LeadOptions,
   Observation,
-} from './recipes/elections/election.js';
-export type { Term } from './recipes/elections/term.js';
-export type { Grant, GrantState } from './recipes/locks/grant.js';
+} from './recipes/elections/election.ts';
+export type { Term } from './recipes/elections/term.ts';
+export type { Grant, GrantState } from './recipes/locks/grant.ts';
 export type {
   CallbackEvent,
   CallbackTrace,
   ContextWrapper,
   WorkerEvent,
-} from './recipes/supervision/callback-trace.js';
-export type { GrantEvent, GrantKind, GrantTrace } from './recipes/locks/grant-trace.js';
-export type { Config, ConfigChange, ConfigOptions } from './recipes/data/config.js';
-export type { Counter } from './recipes/data/counter.js';
-export type { Ids, IdsOptions } from './recipes/data/ids.js';
-export type { Latch } from './recipes/barriers/latch.js';
-export type { LiveView } from './recipes/data/live-view.js';
-export type { Mirror, MirrorChange, MirrorOptions } from './recipes/data/mirror.js';
-export type { OnceFunction, OnceOptions } from './recipes/data/once.js';
-export type { RateDecision, RateLimiter, RateLimiterOptions } from './recipes/data/rate-limiter.js';
-export type { Transaction, TransactOptions } from './recipes/data/transact.js';
-export type { ExpiryOptions } from './recipes/locks/expiring/expiry-options.js';
-export type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/expiring/expiring-locks.js';
-export type { Mutex, MutexOptions } from './recipes/locks/mutex.js';
-export type { LockCallback, RunOptions, TryRunResult } from './recipes/locks/run-under.js';
-export type { RwLock } from './recipes/locks/rw-lock.js';
-export type { PermitOptions, Semaphore } from './recipes/locks/semaphore.js';
-export type { LockInfo, LockQueryOptions, LockSnapshot } from './recipes/locks/web-lock-query.js';
-export type { LockMode, LockRequestOptions, WebLock } from './recipes/locks/web-lock-request.js';
-export type { WebLocks } from './recipes/locks/web-locks.js';
-export { leaseId, type LeaseId, revision, type Revision } from './core/ids.js';
-export type { LeaseState } from './core/lease-deadline.js';
-export type { Outcome } from './core/outcome.js';
-export { isLockLost } from './core/lock-loss.js';
-export { type ErrorFacts, isQuorateError, QuorateError } from './core/quorate-error.js';
-export { RetryAfterError } from './core/retry-after.js';
-export type { Clock, Timer } from './lib/clock.js';
-export type { Logger } from './lib/logger.js';
-export type { Random } from './lib/random.js';
-export { GrpcTransport } from './transport/grpc-transport.js';
-export type { TlsOptions } from './transport/tls-credentials.js';
-export type { InProcessMember } from './transport/memory-transport.js';
+} from './recipes/supervision/callback-trace.ts';
+export type { GrantEvent, GrantKind, GrantTrace } from './recipes/locks/grant-trace.ts';
+export type { Config, ConfigChange, ConfigOptions } from './recipes/data/config.ts';
+export type { Counter } from './recipes/data/counter.ts';
+export type { Ids, IdsOptions } from './recipes/data/ids.ts';
+export type { Latch } from './recipes/barriers/latch.ts';
+export type { LiveView } from './recipes/data/live-view.ts';
+export type { Mirror, MirrorChange, MirrorOptions } from './recipes/data/mirror.ts';
+export type { OnceFunction, OnceOptions } from './recipes/data/once.ts';
+export type { RateDecision, RateLimiter, RateLimiterOptions } from './recipes/data/rate-limiter.ts';
+export type { Transaction, TransactOptions } from './recipes/data/transact.ts';
+export type { ExpiryOptions } from './recipes/locks/expiring/expiry-options.ts';
+export type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/expiring/expiring-locks.ts';
+export type { Mutex, MutexOptions } from './recipes/locks/mutex.ts';
+export type { LockCallback, RunOptions, TryRunResult } from './recipes/locks/run-under.ts';
+export type { RwLock } from './recipes/locks/rw-lock.ts';
+export type { PermitOptions, Semaphore } from './recipes/locks/semaphore.ts';
+export type { LockInfo, LockQueryOptions, LockSnapshot } from './recipes/locks/web-lock-query.ts';
+export type { LockMode, LockRequestOptions, WebLock } from './recipes/locks/web-lock-request.ts';
+export type { WebLocks } from './recipes/locks/web-locks.ts';
+export { leaseId, type LeaseId, revision, type Revision } from './core/ids.ts';
+export type { LeaseState } from './core/lease-deadline.ts';
+export type { Outcome } from './core/outcome.ts';
+export { isLockLost } from './core/lock-loss.ts';
+export { type ErrorFacts, isQuorateError, QuorateError } from './core/quorate-error.ts';
+export { RetryAfterError } from './core/retry-after.ts';
+export type { Clock, Timer } from './lib/clock.ts';
+export type { Logger } from './lib/logger.ts';
+export type { Random } from './lib/random.ts';
+export { GrpcTransport } from './transport/grpc-transport.ts';
+export type { TlsOptions } from './transport/tls-credentials.ts';
+export type { InProcessMember } from './transport/memory-transport.ts';
 export type {
   CallStatus,
   Connection,
@@ -148,18 +148,18 @@ export type {
   Transport,
   UnaryDone,
   UnaryOptions,
-} from './transport/transport.js';
-export type { Bytes } from './wire/bytes.js';
-export type { KeyRange } from './wire/key-range.js';
-export type { KeyValue } from './wire/key-value.js';
-export type { CompactResult, DeleteResult, PutResult, RangeResult } from './wire/kv-responses.js';
-export type { Sort, SortTarget } from './wire/kv-requests.js';
-export type { LeaseInfo } from './wire/lease-wire.js';
-export type { Consistency, RequestKind } from './wire/request.js';
-export type { RequestOperation } from './wire/request-subject.js';
-export type { AddResult, AppendResult } from './wire/txn-wire.js';
-export type { DeleteCause, WatchEvent } from './wire/watch-wire.js';
-export type { Assignment } from './recipes/workers/assignment.js';
+} from './transport/transport.ts';
+export type { Bytes } from './wire/bytes.ts';
+export type { KeyRange } from './wire/key-range.ts';
+export type { KeyValue } from './wire/key-value.ts';
+export type { CompactResult, DeleteResult, PutResult, RangeResult } from './wire/kv-responses.ts';
+export type { Sort, SortTarget } from './wire/kv-requests.ts';
+export type { LeaseInfo } from './wire/lease-wire.ts';
+export type { Consistency, RequestKind } from './wire/request.ts';
+export type { RequestOperation } from './wire/request-subject.ts';
+export type { AddResult, AppendResult } from './wire/txn-wire.ts';
+export type { DeleteCause, WatchEvent } from './wire/watch-wire.ts';
+export type { Assignment } from './recipes/workers/assignment.ts';
 export type {
   Feed,
   FeedBatch,
@@ -168,9 +168,9 @@ export type {
   FeedLock,
   FeedOptions,
   FeedSink,
-} from './recipes/feed/feed.js';
-export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resolver.js';
-export type { Partition, Partitions, PartitionsOptions } from './recipes/sets/partitions.js';
+} from './recipes/feed/feed.ts';
+export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resolver.ts';
+export type { Partition, Partitions, PartitionsOptions } from './recipes/sets/partitions.ts';
 export type {
   DeadLetter,
   JobOptions,
@@ -179,18 +179,18 @@ export type {
   QueueOptions,
   QueueScheduleOptions,
   QueueStatsOptions,
-} from './recipes/queue/queue.js';
-export type { QueueSchedule } from './recipes/queue/queue-schedules.js';
-export type { IntervalTiming, RuleTiming, Timing } from './recipes/cron/timing.js';
-export type { QueueStats } from './recipes/queue/queue-jobs.js';
-export type { Job } from './recipes/queue/job.js';
-export type { InstanceState } from '#common/recipes/registry.js';
-export type { RegisterOptions, Registration } from './recipes/registry/registration.js';
-export type { Instance, InstanceList, Registry } from './recipes/registry/registry.js';
-export type { WorkerOptions } from './recipes/workers/worker.js';
-export type { DisconnectOptions } from './core/disconnect-options.js';
-export type { OutageOptions } from './core/outage-options.js';
-export { extendLock, releaseLock } from './expiring-lock-calls.js';
-export { workSet } from './work-set.js';
-export type { ItemStatus } from './recipes/sets/item-status.js';
-export type { WorkItem, WorkSet, WorkSetOptions, WorkSetRunOptions } from './recipes/sets/work-set.js';
+} from './recipes/queue/queue.ts';
+export type { QueueSchedule } from './recipes/queue/queue-schedules.ts';
+export type { IntervalTiming, RuleTiming, Timing } from './recipes/cron/timing.ts';
+export type { QueueStats } from './recipes/queue/queue-jobs.ts';
+export type { Job } from './recipes/queue/job.ts';
+export type { InstanceState } from '../common/recipes/registry.ts';
+export type { RegisterOptions, Registration } from './recipes/registry/registration.ts';
+export type { Instance, InstanceList, Registry } from './recipes/registry/registry.ts';
+export type { WorkerOptions } from './recipes/workers/worker.ts';
+export type { DisconnectOptions } from './core/disconnect-options.ts';
+export type { OutageOptions } from './core/outage-options.ts';
+export { extendLock, releaseLock } from './expiring-lock-calls.ts';
+export { workSet } from './work-set.ts';
+export type { ItemStatus } from './recipes/sets/item-status.ts';
+export type { WorkItem, WorkSet, WorkSetOptions, WorkSetRunOptions } from './recipes/sets/work-set.ts';

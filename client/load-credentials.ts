@@ -1,11 +1,11 @@
 /** Turns the option `auth` into the credentials with which a client starts. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { Credentials, FileCredentials, LoadedCredentials } from './calls/credentials.js';
-import { invalid } from './core/numbers.js';
-import { invalidArgument, messageOf } from './core/quorate-error.js';
-import type { Logger } from './lib/logger.js';
-import { readPassword } from './transport/password-file.js';
+import type { Credentials, FileCredentials, LoadedCredentials } from './calls/credentials.ts';
+import { invalid } from './core/numbers.ts';
+import { invalidArgument, messageOf } from './core/quorate-error.ts';
+import type { Logger } from './lib/logger.ts';
+import { readPassword } from './transport/password-file.ts';
 
 type AuthOption = (Credentials | FileCredentials) & { readonly passwordFile?: string; readonly fallback?: AuthOption };
 

@@ -1,6 +1,6 @@
-import type { ClientState } from './calls/caller.js';
-import { wrongType } from './core/argument-types.js';
-import type { WorkSet, WorkSetOptions } from './recipes/sets/work-set.js';
+import type { ClientState } from './calls/caller.ts';
+import { wrongType } from './core/argument-types.ts';
+import type { WorkSet, WorkSetOptions } from './recipes/sets/work-set.ts';
 
 /** A global symbol, because `workSet` can come from another copy of this package. */
 const CREATE_WORK_SET = Symbol.for('@quorate/client/create-work-set');

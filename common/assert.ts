@@ -4,13 +4,12 @@
  */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
+  readonly details: Readonly<Record<string, unknown>>;
 
-  constructor(
-    message: string,
-    readonly details: Readonly<Record<string, unknown>> = {},
-  ) {
+  constructor(message: string, details: Readonly<Record<string, unknown>> = {}) {
     const pairs = Object.entries(details).map(([key, value]) => `${key}=${String(value)}`);
     super(pairs.length === 0 ? message : `${message} (${pairs.join(' ')})`);
+    this.details = details;
   }
 }
 

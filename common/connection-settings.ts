@@ -1,5 +1,5 @@
 /** Reads connection settings by the rules of etcdctl, for the SDK, quoratectl and `quorate import-etcd`. */
-import { parseBoolean } from './flag-values.js';
+import { parseBoolean } from './flag-values.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 export type Prefix = 'QUORATE' | 'ETCDCTL';

@@ -1,5 +1,5 @@
 /** Formats values for messages and command output. */
-import { CONTROL_CHARACTERS } from './control-characters.js';
+import { CONTROL_CHARACTERS } from './control-characters.ts';
 
 /** Formats the ID of a lease, member or cluster as 16 hexadecimal digits. Lease IDs are signed on the wire. */
 export function formatId(id: bigint): string {

@@ -1,12 +1,12 @@
 /** `quoratectl __complete WORDS`, which shells run when Tab is pressed. It ignores errors and has a short timeout. */
-import { nextWords } from './arguments/complete.js';
-import { guessCommandLine, parsedOptions } from './arguments/command-line.js';
-import type { Candidate } from './inspect/names.js';
-import type { Host } from './core/host.js';
-import { oneLine } from '#common/control-characters.js';
-import { contextsFile, maskSecrets, readContexts } from './settings/contexts.js';
-import { settingsFrom } from './settings/settings.js';
-import type { CommandSpec } from './spec/spec.js';
+import { nextWords } from './arguments/complete.ts';
+import { guessCommandLine, parsedOptions } from './arguments/command-line.ts';
+import type { Candidate } from './inspect/names.ts';
+import type { Host } from './core/host.ts';
+import { oneLine } from '../common/control-characters.ts';
+import { contextsFile, maskSecrets, readContexts } from './settings/contexts.ts';
+import { settingsFrom } from './settings/settings.ts';
+import type { CommandSpec } from './spec/spec.ts';
 
 /** Timeout for fetching names from the cluster. */
 const NAMES_MS = 300;
@@ -45,8 +45,8 @@ async function liveNames(
   const settings = settingsFrom({ opts, environment, contexts });
   const ending = new AbortController();
   const [{ Cluster }, { fetchCompletions }] = await Promise.all([
-    import('./inspect/cluster.js'),
-    import('./inspect/names.js'),
+    import('./inspect/cluster.ts'),
+    import('./inspect/names.ts'),
   ]);
   const namespace = line.command?.isNamespaced === true ? opts.text('namespace') : undefined;
   // Completion must never prompt for a password.

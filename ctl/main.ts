@@ -3,11 +3,11 @@
 import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { exitProcess } from '#common/platform/exit.js';
-import { refuseOldNode } from '#common/platform/node-release.js';
-import { Failure, usageError } from './core/failure.js';
-import type { Host } from './core/host.js';
-import { run } from './run.js';
+import { exitProcess } from '../common/platform/exit.ts';
+import { refuseOldNode } from '../common/platform/node-release.ts';
+import { Failure, usageError } from './core/failure.ts';
+import type { Host } from './core/host.ts';
+import { run } from './run.ts';
 
 refuseOldNode('quoratectl');
 

@@ -6,22 +6,22 @@ import {
   parsedOptions,
   readCommandLine,
   unknownCommand,
-} from './arguments/command-line.js';
-import { delay } from './commands/delay.js';
-import { commandHelp, groupHelp, overview } from './arguments/help.js';
-import type { Call, Command } from './commands/command.js';
-import { complete } from './completion.js';
-import type { Cluster } from './inspect/cluster.js';
-import { type Exit, exitCodes } from './core/exit.js';
-import { Failure, toFailure, usageError } from './core/failure.js';
-import type { Host } from './core/host.js';
-import { type Format, formats, Output } from './output/output.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonText } from './output/text.js';
-import { contextsFile, readContexts } from './settings/contexts.js';
-import { settingsFrom } from './settings/settings.js';
-import { commands, groups } from './spec/commands.js';
-import type { CommandSpec } from './spec/spec.js';
+} from './arguments/command-line.ts';
+import { delay } from './commands/delay.ts';
+import { commandHelp, groupHelp, overview } from './arguments/help.ts';
+import type { Call, Command } from './commands/command.ts';
+import { complete } from './completion.ts';
+import type { Cluster } from './inspect/cluster.ts';
+import { type Exit, exitCodes } from './core/exit.ts';
+import { Failure, toFailure, usageError } from './core/failure.ts';
+import type { Host } from './core/host.ts';
+import { type Format, formats, Output } from './output/output.ts';
+import { oneLine } from '../common/control-characters.ts';
+import { jsonText } from './output/text.ts';
+import { contextsFile, readContexts } from './settings/contexts.ts';
+import { settingsFrom } from './settings/settings.ts';
+import { commands, groups } from './spec/commands.ts';
+import type { CommandSpec } from './spec/spec.ts';
 
 export async function run(host: Host): Promise<number> {
   if (host.args[0] === '__complete') {
@@ -88,7 +88,7 @@ async function execute(host: Host, line: CommandLine, spec: CommandSpec): Promis
   const namespace = spec.isNamespaced === true ? opts.text('namespace') : undefined;
   let opened: Promise<Cluster> | undefined;
   const cluster = (): Promise<Cluster> => {
-    opened ??= import('./inspect/cluster.js').then((module) =>
+    opened ??= import('./inspect/cluster.ts').then((module) =>
       module.Cluster.open(settings, host, ending.signal, namespace),
     );
     return opened;

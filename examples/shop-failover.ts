@@ -1,12 +1,12 @@
 /**
  * Tests three instances of shop-service.ts under random faults.
  *
- *   npx tsx shop-failover.ts [SEEDS] [unfenced-write | blind-retry | stale-leader]
+ *   node shop-failover.ts [SEEDS] [unfenced-write | blind-retry | stale-leader]
  */
 import assert from 'node:assert/strict';
 import { get } from 'quorate';
 import { explore, type TestCluster } from 'quorate/testing';
-import { BUGS, runShop, type StockDatabase } from './shop-service.js';
+import { BUGS, runShop, type StockDatabase } from './shop-service.ts';
 
 const [seeds = '50', wanted] = process.argv.slice(2);
 const bug = BUGS.find((name) => name === wanted);

@@ -11,7 +11,7 @@ plugins:
       - enumsAsLiterals=true
       - removeEnumPrefix=true
       - esModuleInterop=true
-      - importSuffix=.js
+      - importSuffix=.ts
       - outputServices=grpc-js
       - outputServices=generic-definitions
       - outputJsonMethods=false

@@ -6,7 +6,7 @@
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join, posix, relative } from 'node:path';
 import { type Plugin, rollup } from 'rollup';
-import { clientEntryPoints } from './entry-points.js';
+import { clientEntryPoints } from './entry-points.ts';
 
 const dist = join(import.meta.dirname, '../dist');
 const MAIN = 'client/index.js';

@@ -5,8 +5,8 @@
  */
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
-import { clientEntryPoints, exportsOf, typesVersionsOf } from './entry-points.js';
-import { reachedFiles } from './reached-files.js';
+import { clientEntryPoints, exportsOf, typesVersionsOf } from './entry-points.ts';
+import { reachedFiles } from './reached-files.ts';
 
 const root = join(import.meta.dirname, '..');
 const target = join(root, 'client/dist/package');
@@ -64,26 +64,26 @@ async function write(file: string, code: string): Promise<void> {
 }
 
 async function createManifest(): Promise<object> {
-  const read = async (file: string) => JSON.parse(await readFile(join(root, file), 'utf8'));
-  const { name, version, description, license, type, engines, dependencies, peerDependencies, peerDependenciesMeta } =
-    await read('client/package.json');
-  // The release workflow sets this field, which npm compares with the provenance.
-  const { repository } = await read('package.json');
+  const { version, license, type, engines, repository, dependencies, peerDependencies, peerDependenciesMeta } =
+    JSON.parse(await readFile(join(root, 'package.json'), 'utf8'));
   return {
-    name,
+    name: '@quorate/client',
     version,
-    description,
+    description:
+      'Node.js client for Quorate and etcd: keys, transactions, leases, watches, distributed locks and leader election',
     license,
     type,
     engines,
+    // The release workflow sets this field, which npm compares with the provenance.
     repository: repository && { ...repository, directory: 'client' },
     sideEffects: ['./dist/**/renewer.js'],
     main: 'dist/cjs/client/index.js',
     types: 'dist/client/index.d.ts',
     typesVersions: typesVersionsOf(clientEntryPoints),
     exports: exportsOf(clientEntryPoints),
-    dependencies: { ...dependencies, '@quorate/proto': undefined },
-    peerDependencies,
-    peerDependenciesMeta,
+    dependencies: { '@grpc/grpc-js': dependencies['@grpc/grpc-js'] },
+    // Only the server loads rocksdb.
+    peerDependencies: { ...peerDependencies, rocksdb: undefined },
+    peerDependenciesMeta: { ...peerDependenciesMeta, rocksdb: undefined },
   };
 }

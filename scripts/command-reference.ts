@@ -1,8 +1,8 @@
 /** Generates the command reference of `quoratectl` from its command table. */
-import { optionText } from '../ctl/arguments/help.js';
-import { groups } from '../ctl/spec/commands.js';
-import { globalOptions } from '../ctl/spec/global-options.js';
-import { markdownTable } from './markdown-table.js';
+import { optionText } from '../ctl/arguments/help.ts';
+import { groups } from '../ctl/spec/commands.ts';
+import { globalOptions } from '../ctl/spec/global-options.ts';
+import { markdownTable } from './markdown-table.ts';
 
 export const BEGIN = '<!-- made by npm run docs:reference -->\n';
 export const END = '<!-- until here -->\n';

@@ -8,12 +8,7 @@ const target = join(root, 'dist/console');
 
 /** Returns the files that the bundles include. */
 export async function buildConsole(): Promise<readonly string[]> {
-  const shared = {
-    absWorkingDir: root,
-    bundle: true,
-    metafile: true,
-    conditions: ['quorate-source'],
-  } satisfies BuildOptions;
+  const shared = { absWorkingDir: root, bundle: true, metafile: true } satisfies BuildOptions;
   const results = await Promise.all([
     build({
       ...shared,

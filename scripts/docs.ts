@@ -1,9 +1,9 @@
 /** Writes the generated pages of docs/reference. Tests fail if a page is out of date. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { withReference } from './command-reference.js';
-import { errorReference } from './error-reference.js';
-import { etcdFlagReference } from './etcd-flag-reference.js';
-import { flagReference } from './flag-reference.js';
+import { withReference } from './command-reference.ts';
+import { errorReference } from './error-reference.ts';
+import { etcdFlagReference } from './etcd-flag-reference.ts';
+import { flagReference } from './flag-reference.ts';
 
 const page = (name: string): URL => new URL(`../docs/reference/${name}.md`, import.meta.url);
 

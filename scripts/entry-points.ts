@@ -1,4 +1,4 @@
-/** The entry points of `quorate` and `@quorate/client`. A test checks the manifests against this list. */
+/** The entry points of `quorate` and `@quorate/client`. A test checks package.json against this list. */
 
 export interface EntryPoint {
   /** The key in `exports`. */
@@ -30,7 +30,7 @@ export const clientEntryPoints: readonly EntryPoint[] = entryPoints.filter(({ mo
 );
 
 /** The messages of the log, the disk and the peers, which `./proto/*` would otherwise export. */
-export const INTERNAL_PROTOS = './proto/quorate/internal/*';
+const INTERNAL_PROTOS = './proto/quorate/internal/*';
 
 /** Returns the field `exports` of a published package. The order of the conditions matters. */
 export function exportsOf(entries: readonly EntryPoint[]): Record<string, object | null> {

@@ -1,7 +1,7 @@
 /** Renders docs/reference/errors.md from the client's table of error codes. */
-import { type ErrorCode, errorCodes } from '../client/core/error-code.js';
-import type { Outcome } from '../client/core/outcome.js';
-import { markdownTable } from './markdown-table.js';
+import { type ErrorCode, errorCodes } from '../client/core/error-code.ts';
+import type { Outcome } from '../client/core/outcome.ts';
+import { markdownTable } from './markdown-table.ts';
 
 const outcomes: readonly { readonly outcome: Outcome; readonly title: string; readonly text: string }[] = [
   {

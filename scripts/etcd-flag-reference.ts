@@ -1,8 +1,8 @@
 /** Renders docs/reference/etcd-flags.md, which classifies every flag of etcd, from the server's option tables. */
-import { type OptionName, optionNames } from '../server/config/config-options.js';
-import { discoveryOptions, listFlags, renamedOptions } from '../server/config/etcd-options.js';
-import { consequentialOptions, harmlessOptions, type IgnoredOptions } from '../server/config/ignored-options.js';
-import { markdownTable } from './markdown-table.js';
+import { type OptionName, optionNames } from '../server/config/config-options.ts';
+import { discoveryOptions, listFlags, renamedOptions } from '../server/config/etcd-options.ts';
+import { consequentialOptions, harmlessOptions, type IgnoredOptions } from '../server/config/ignored-options.ts';
+import { markdownTable } from './markdown-table.ts';
 
 const INTRODUCTION = `# etcd flags
 

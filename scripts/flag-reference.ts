@@ -1,6 +1,6 @@
 /** Renders docs/reference/server-flags.md from the server's option table. */
-import { type FlagHelp, flagsByTopic } from '../server/config/usage.js';
-import { markdownTable } from './markdown-table.js';
+import { type FlagHelp, flagsByTopic } from '../server/config/usage.ts';
+import { markdownTable } from './markdown-table.ts';
 
 const HEAD = ['Flag', 'Environment variable', 'Default', 'Description'];
 const INTRODUCTION = `# Server flags

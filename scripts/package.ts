@@ -1,8 +1,7 @@
 /**
- * Assembles the published packages from the compiled workspaces:
+ * Builds the published packages:
  *
- *   dist/              The package `quorate`. npm does not install the workspaces of a dependency, so they are copied
- *                      side by side and import each other by relative paths. The two commands are bundled.
+ *   dist/              The package `quorate`, with the same folders as the source. The two commands are bundled.
  *   dist/client/       The client. Most of its modules are merged into chunks.
  *   dist/console/      The web console, bundled.
  *   dist/cjs/          The same code as CommonJS, because Jest cannot `require` ES modules.
@@ -12,20 +11,19 @@
  * npm runs this as `prepare`, also when it installs from git. `npm ci --omit=dev` has no compiler and skips it.
  */
 import { cp, glob, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { dirname, join, relative, sep } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
-import { bundleCommand } from './bundle.js';
-import { mergeClientModules } from './client-chunks.js';
-import { assembleClientPackage } from './client-package.js';
-import { buildConsole } from './console.js';
-import { embedCronParser } from './cron-parser.js';
-import { makeStructural, stripInternals } from './declarations.js';
-import { entryPoints } from './entry-points.js';
-import { licensesOf } from './licenses.js';
-import { reachedFiles } from './reached-files.js';
-import { removeStaleOutputs } from './stale-outputs.js';
+import { bundleCommand } from './bundle.ts';
+import { mergeClientModules } from './client-chunks.ts';
+import { assembleClientPackage } from './client-package.ts';
+import { compile } from './compile.ts';
+import { buildConsole } from './console.ts';
+import { embedCronParser } from './cron-parser.ts';
+import { entryPoints } from './entry-points.ts';
+import { licensesOf } from './licenses.ts';
+import { reachedFiles } from './reached-files.ts';
 
 const root = join(import.meta.dirname, '..');
 const dist = join(root, 'dist');
@@ -33,11 +31,8 @@ const cjs = join(dist, 'cjs');
 const CODE_FILE = /\.c?(js|ts)$/;
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
 const modulesOnly = ['cookie', 'leven', 'strip-json-comments'];
-/** Folders in a workspace's dist/ that are not compiled from that workspace. */
-const addedFolders = ['package', 'common'];
 
-await cleanWorkspaces();
-await assemble(['proto', 'common', 'client', 'server', 'ctl', 'testing']);
+await compile();
 const cronParserInputs = await embedCronParser();
 await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
 await removeUnreachedDeclarations();
@@ -53,39 +48,6 @@ const bundled = [
 await mergeClientModules();
 await assembleClientPackage();
 await writeFile(join(root, 'dist/licenses.txt'), await licensesOf(root, bundled));
-
-async function cleanWorkspaces(): Promise<void> {
-  await removeStaleOutputs(join(root, 'proto/dist'), join(root, 'proto/gen'));
-  for (const workspace of ['common', 'client', 'server', 'ctl', 'testing'])
-    await removeStaleOutputs(join(root, workspace, 'dist'), join(root, workspace), addedFolders);
-  for (const workspace of ['client', 'server', 'ctl'])
-    await removeStaleOutputs(join(root, workspace, 'dist/common'), join(root, 'common'));
-}
-
-/** Copies the compiled workspaces to dist/. */
-async function assemble(workspaces: readonly string[]): Promise<void> {
-  await rm(dist, { recursive: true, force: true });
-  for (const workspace of workspaces) {
-    const compiled = join(root, workspace, 'dist');
-    for (const file of await readdir(compiled, { recursive: true })) {
-      // Source maps would point to missing sources.
-      if (!CODE_FILE.test(file) || addedFolders.some((folder) => file.startsWith(folder + sep))) continue;
-      await addFile(join(compiled, file), join(dist, workspace, file));
-    }
-  }
-}
-
-async function addFile(source: string, place: string): Promise<void> {
-  const up = pathUp(place, dist);
-  let code = (await readFile(source, 'utf8'))
-    .replace(/^\/\/# sourceMappingURL=.*$/m, '')
-    .replaceAll("'#common/", `'${up}/common/`)
-    .replaceAll("'@quorate/proto/", `'${up}/proto/`)
-    .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
-  if (place.endsWith('.d.ts'))
-    code = stripInternals(source.startsWith(join(root, 'client', sep)) ? makeStructural(code) : code);
-  await write(place, code);
-}
 
 /** Converts folders of dist/ to dist/cjs/. */
 async function assembleCommonJs(folders: readonly string[]): Promise<void> {

@@ -1,7 +1,7 @@
 /** Finds the built files that the entry points need, so that a package publishes no others. */
 import { readFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
-import type { EntryPoint } from './entry-points.js';
+import type { EntryPoint } from './entry-points.ts';
 
 const dist = join(import.meta.dirname, '../dist');
 

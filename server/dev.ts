@@ -1,12 +1,12 @@
 /** `quorate dev` runs a local cluster for development. Each member is a child process, `quorate dev-member FLAGS`. */
-import { ownVersion } from '#common/platform/package-root.js';
-import { ConfigError } from './config/config.js';
-import { checkPorts, claimDataDir } from './dev/dev-checks.js';
-import { DevCluster, type LeaderReport } from './dev/dev-cluster.js';
-import { type DevPlan, planDev } from './dev/dev-plan.js';
-import { type ExitReason, FatalError } from './host/exit-codes.js';
-import { LEADER_KNOWN } from './node/status-notifier.js';
-import { type HostProcess, stopTimeoutMs } from './run.js';
+import { ownVersion } from '../common/platform/package-root.ts';
+import { ConfigError } from './config/config.ts';
+import { checkPorts, claimDataDir } from './dev/dev-checks.ts';
+import { DevCluster, type LeaderReport } from './dev/dev-cluster.ts';
+import { type DevPlan, planDev } from './dev/dev-plan.ts';
+import { type ExitReason, FatalError } from './host/exit-codes.ts';
+import { LEADER_KNOWN } from './node/status-notifier.ts';
+import { type HostProcess, stopTimeoutMs } from './run.ts';
 
 const USAGE = `Usage: quorate dev [flags]
 

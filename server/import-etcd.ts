@@ -1,24 +1,24 @@
 /** `quorate import-etcd` restores the data of a running etcd or of its snapshot file, and verifies the result. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { NO_VERIFICATION } from '#common/connection-settings.js';
-import { openBackupInput, openBackupStream } from './backup/backup-input.js';
-import { compareRestored } from './backup/compare-restored.js';
-import { type SourceSettings, sourceMembers, sourceSnapshot, sourceStatus } from './backup/etcd-source.js';
-import { parseImportArgs } from './backup/import-args.js';
-import { chooseMembers } from './backup/import-members.js';
-import { type RestoreArgs, restoreConfig } from './backup/restore-args.js';
-import { restoreBackup } from './backup/restore-backup.js';
-import { describeRestoreError } from './backup/restore-failure.js';
-import { refuseRunningPeers } from './backup/running-peers.js';
-import { ConfigError, type ServerConfig } from './config/config.js';
-import type { ExitReason } from './host/exit-codes.js';
-import { messageOf } from './lib/quorate-error.js';
-import type { RestoreHost } from './restore.js';
-import { ownRecords } from './storage/etcd-snapshot/own-state.js';
-import { backupRevision, defaultBump } from './storage/etcd-snapshot/restored-state.js';
-import { savedMembers } from './storage/etcd-snapshot/saved-members.js';
-import { BackupError } from './storage/storage-errors.js';
+import { NO_VERIFICATION } from '../common/connection-settings.ts';
+import { openBackupInput, openBackupStream } from './backup/backup-input.ts';
+import { compareRestored } from './backup/compare-restored.ts';
+import { type SourceSettings, sourceMembers, sourceSnapshot, sourceStatus } from './backup/etcd-source.ts';
+import { parseImportArgs } from './backup/import-args.ts';
+import { chooseMembers } from './backup/import-members.ts';
+import { type RestoreArgs, restoreConfig } from './backup/restore-args.ts';
+import { restoreBackup } from './backup/restore-backup.ts';
+import { describeRestoreError } from './backup/restore-failure.ts';
+import { refuseRunningPeers } from './backup/running-peers.ts';
+import { ConfigError, type ServerConfig } from './config/config.ts';
+import type { ExitReason } from './host/exit-codes.ts';
+import { messageOf } from './lib/quorate-error.ts';
+import type { RestoreHost } from './restore.ts';
+import { ownRecords } from './storage/etcd-snapshot/own-state.ts';
+import { backupRevision, defaultBump } from './storage/etcd-snapshot/restored-state.ts';
+import { savedMembers } from './storage/etcd-snapshot/saved-members.ts';
+import { BackupError } from './storage/storage-errors.ts';
 
 /**
  * The default of `--bump-revision`. It covers 27 hours of 10,000 writes per second after the snapshot. The clock-derived

@@ -1,18 +1,18 @@
 #!/usr/bin/env node
 /** Connects `run`, `dev`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
-import { escapeMultiline } from '#common/control-characters.js';
-import { exitProcess } from '#common/platform/exit.js';
-import { refuseOldNode } from '#common/platform/node-release.js';
-import { containerWarning, heapLimitBytes, tolerateFullHeap } from './host/heap-limit.js';
-import { optimizeEarly } from './host/v8-tiering.js';
-import { limitYoungGeneration } from './host/young-generation.js';
-import { type ExitReason, exitCodes } from './host/exit-codes.js';
-import { systemClock } from './lib/clock.js';
-import { openLogger } from './host/pino-logger.js';
-import { run, type HostProcess } from './run.js';
-import { notifyReady } from './host/systemd.js';
-import { deprioritizeCompaction, prioritizeMainThread } from './host/thread-priority.js';
+import { escapeMultiline } from '../common/control-characters.ts';
+import { exitProcess } from '../common/platform/exit.ts';
+import { refuseOldNode } from '../common/platform/node-release.ts';
+import { containerWarning, heapLimitBytes, tolerateFullHeap } from './host/heap-limit.ts';
+import { optimizeEarly } from './host/v8-tiering.ts';
+import { limitYoungGeneration } from './host/young-generation.ts';
+import { type ExitReason, exitCodes } from './host/exit-codes.ts';
+import { systemClock } from './lib/clock.ts';
+import { openLogger } from './host/pino-logger.ts';
+import { run, type HostProcess } from './run.ts';
+import { notifyReady } from './host/systemd.ts';
+import { deprioritizeCompaction, prioritizeMainThread } from './host/thread-priority.ts';
 
 refuseOldNode('quorate');
 
@@ -51,9 +51,9 @@ void runCommand().then((reason) => exitProcess(exitCodes[reason]));
 
 async function runCommand(): Promise<ExitReason> {
   if (command === 'restore' || command === 'import-etcd') return restore();
-  if (command === 'dev') return (await import('./dev.js')).dev({ ...host, args: rest });
+  if (command === 'dev') return (await import('./dev.ts')).dev({ ...host, args: rest });
   if (command === 'dev-member' && process.send !== undefined)
-    return serve((await import('./dev.js')).devMemberHost({ ...host, args: rest }));
+    return serve((await import('./dev.ts')).devMemberHost({ ...host, args: rest }));
   return serve(host);
 }
 
@@ -61,7 +61,7 @@ async function serve(memberHost: HostProcess): Promise<ExitReason> {
   return run(memberHost, async (config, deps) => {
     const heapBytes = heapLimitBytes();
     limitYoungGeneration(heapBytes);
-    const { startServer } = await import('./server.js');
+    const { startServer } = await import('./server.ts');
     const warning = containerWarning(heapBytes, process.constrainedMemory() || 0);
     if (warning !== undefined) deps.logger.warn(warning);
     prioritizeMainThread();
@@ -78,6 +78,6 @@ async function serve(memberHost: HostProcess): Promise<ExitReason> {
 async function restore(): Promise<ExitReason> {
   // The first process of a container ignores signals that it does not handle. A restore is safe to interrupt.
   if (process.pid === 1) process.on('SIGTERM', () => process.exit(143)).on('SIGINT', () => process.exit(130));
-  if (command === 'import-etcd') return (await import('./import-etcd.js')).importEtcd({ ...host, args: rest });
-  return (await import('./restore.js')).restore({ ...host, args: rest });
+  if (command === 'import-etcd') return (await import('./import-etcd.ts')).importEtcd({ ...host, args: rest });
+  return (await import('./restore.ts')).restore({ ...host, args: rest });
 }

@@ -1,11 +1,11 @@
 /** `quorate restore FILE` creates a data directory of a new cluster from a backup of Quorate or etcd. */
-import { openBackupInput } from './backup/backup-input.js';
-import { parseRestoreArgs, restoreConfig } from './backup/restore-args.js';
-import { restoreBackup } from './backup/restore-backup.js';
-import { describeRestoreError } from './backup/restore-failure.js';
-import { ConfigError } from './config/config.js';
-import type { ExitReason } from './host/exit-codes.js';
-import type { HostProcess } from './run.js';
+import { openBackupInput } from './backup/backup-input.ts';
+import { parseRestoreArgs, restoreConfig } from './backup/restore-args.ts';
+import { restoreBackup } from './backup/restore-backup.ts';
+import { describeRestoreError } from './backup/restore-failure.ts';
+import { ConfigError } from './config/config.ts';
+import type { ExitReason } from './host/exit-codes.ts';
+import type { HostProcess } from './run.ts';
 
 const USAGE = `Usage: quorate restore FILE [flags]
 

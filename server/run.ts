@@ -2,18 +2,18 @@
  * The lifecycle of the `quorate` process: configuration, start, signals, shutdown and the exit reason. It reaches the
  * process only through HostProcess and never exits, so tests can run it.
  */
-import { InvariantError } from '#common/assert.js';
-import { ownVersion } from '#common/platform/package-root.js';
-import { ConfigError, loadConfig, type LoadedConfig, type ServerConfig } from './config/config.js';
-import { usage } from './config/usage.js';
-import type { Environment } from './config/config-sources.js';
-import { etcdDataRefusal } from './bootstrap/etcd-data.js';
-import { FatalError, type ExitReason } from './host/exit-codes.js';
-import { leaveMsMax } from './membership/leave.js';
-import type { Clock, Timer } from './lib/clock.js';
-import type { Logger } from './lib/logger.js';
-import type { LogSettings, ProcessLogger } from './host/pino-logger.js';
-import type { RunningServer } from './host/running-server.js';
+import { InvariantError } from '../common/assert.ts';
+import { ownVersion } from '../common/platform/package-root.ts';
+import { ConfigError, loadConfig, type LoadedConfig, type ServerConfig } from './config/config.ts';
+import { usage } from './config/usage.ts';
+import type { Environment } from './config/config-sources.ts';
+import { etcdDataRefusal } from './bootstrap/etcd-data.ts';
+import { FatalError, type ExitReason } from './host/exit-codes.ts';
+import { leaveMsMax } from './membership/leave.ts';
+import type { Clock, Timer } from './lib/clock.ts';
+import type { Logger } from './lib/logger.ts';
+import type { LogSettings, ProcessLogger } from './host/pino-logger.ts';
+import type { RunningServer } from './host/running-server.ts';
 
 /** Starts a member. Rejects with FatalError if the cause has an exit code of its own. */
 export type StartServer = (

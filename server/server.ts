@@ -1,9 +1,9 @@
 /** The entry point of a member: validates its arguments and hands over to `bootstrap/start.ts`. */
-import { startMember, type ServerDependencies } from './bootstrap/start.js';
-import { ConfigError, createConfig, type ServerConfig } from './config/config.js';
-import { checkDependencies, checkExtraNames, checkServerConfig } from './config/embedded-options.js';
-import type { RunningServer } from './host/running-server.js';
-import { type Clock, systemClock } from './lib/clock.js';
+import { startMember, type ServerDependencies } from './bootstrap/start.ts';
+import { ConfigError, createConfig, type ServerConfig } from './config/config.ts';
+import { checkDependencies, checkExtraNames, checkServerConfig } from './config/embedded-options.ts';
+import type { RunningServer } from './host/running-server.ts';
+import { type Clock, systemClock } from './lib/clock.ts';
 
 const NO_CLOCK = "clock: only an in-memory member accepts a clock: set dataDir to ':memory:'";
 

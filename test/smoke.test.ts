@@ -2,12 +2,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { MaintenanceDefinition } from '../proto/gen/etcd/maintenance.ts';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../client/index.js';
-import { createConfig, startServer } from '../server/index.js';
-import { freePort } from './harness/ports.js';
-import { callMember } from './integration/members-client.js';
+import { connect } from '../client/index.ts';
+import { createConfig, startServer } from '../server/index.ts';
+import { freePort } from './harness/ports.ts';
+import { callMember } from './integration/members-client.ts';
 
 it('a lock and a write survive the loss of the leader', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-smoke-'));

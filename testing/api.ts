@@ -1,5 +1,5 @@
 /** The public types of `quorate/testing`. All durations are in milliseconds of virtual time unless stated otherwise. */
-import type { Client, Clock, ConnectOptions } from '../client/index.js';
+import type { Client, Clock, ConnectOptions } from '../client/index.ts';
 
 /** Options of `testCluster`. An unknown or invalid option is rejected with INVALID_ARGUMENT. */
 export interface TestClusterOptions {

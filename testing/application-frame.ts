@@ -1,4 +1,4 @@
-import { propertyOf } from '../client/core/quorate-error.js';
+import { propertyOf } from '../client/core/quorate-error.ts';
 
 /**
  * Returns the first frame of the application in a stack trace, such as `at pay (/app/pay.js:3:7)`, or else the first frame

@@ -1,11 +1,11 @@
 /** Collects the errors of the application's callbacks that the SDK has caught, and puts the jobs into the timeline. */
-import { messageOf, propertyOf } from '../client/core/quorate-error.js';
-import type { CallbackObserver, CallbackRun } from '../client/lib/callback-observer.js';
-import type { CaughtError } from './api.js';
-import { signatureOf } from './application-frame.js';
-import type { InstanceWarnings } from './instance-warnings.js';
-import type { Timeline } from './timeline.js';
-import type { SimProcess } from './virtual/process.js';
+import { messageOf, propertyOf } from '../client/core/quorate-error.ts';
+import type { CallbackObserver, CallbackRun } from '../client/lib/callback-observer.ts';
+import type { CaughtError } from './api.ts';
+import { signatureOf } from './application-frame.ts';
+import type { InstanceWarnings } from './instance-warnings.ts';
+import type { Timeline } from './timeline.ts';
+import type { SimProcess } from './virtual/process.ts';
 
 /** Errors from further places are not listed. */
 const SIGNATURES_MAX = 100;

@@ -1,21 +1,21 @@
 /** One simulated process of an application: a real client with its own clock, random numbers and connections. */
-import { checkTypes } from '../client/api/connect-options.js';
-import { invalid } from '../client/core/numbers.js';
-import { messageOf, propertyOf } from '../client/core/quorate-error.js';
-import { type Client, type Clock, connect, type Logger, type Random, type Timer } from '../client/index.js';
-import { callbackObservers } from '../client/lib/callback-observer.js';
-import { onAbort } from '../client/lib/on-abort.js';
-import type { TestClientOptions, TestProcess, Trackable } from './api.js';
-import type { CallbackLog } from './caught-errors.js';
-import { ClientTransport, type ClientTransportDeps } from './client-transport.js';
-import { TestClusterError } from './errors.js';
-import { currentInstance, type Instance, placeIn } from './globals/instance.js';
-import { removeSigtermListeners } from './globals/sigterm-listeners.js';
-import type { Scheduler } from './scheduler.js';
-import { brokenConnection, ProcessSteps, type Step } from './steps/process-steps.js';
-import type { Timeline } from './timeline.js';
-import { streamOf, withSeededIds } from './virtual/draws.js';
-import { clockOf, type SimProcess } from './virtual/process.js';
+import { checkTypes } from '../client/api/connect-options.ts';
+import { invalid } from '../client/core/numbers.ts';
+import { messageOf, propertyOf } from '../client/core/quorate-error.ts';
+import { type Client, type Clock, connect, type Logger, type Random, type Timer } from '../client/index.ts';
+import { callbackObservers } from '../client/lib/callback-observer.ts';
+import { onAbort } from '../client/lib/on-abort.ts';
+import type { TestClientOptions, TestProcess, Trackable } from './api.ts';
+import type { CallbackLog } from './caught-errors.ts';
+import { ClientTransport, type ClientTransportDeps } from './client-transport.ts';
+import { TestClusterError } from './errors.ts';
+import { currentInstance, type Instance, placeIn } from './globals/instance.ts';
+import { removeSigtermListeners } from './globals/sigterm-listeners.ts';
+import type { Scheduler } from './scheduler.ts';
+import { brokenConnection, ProcessSteps, type Step } from './steps/process-steps.ts';
+import type { Timeline } from './timeline.ts';
+import { streamOf, withSeededIds } from './virtual/draws.ts';
+import { clockOf, type SimProcess } from './virtual/process.ts';
 
 export interface ClientProcessDeps
   extends Pick<ClientTransportDeps, 'process' | 'isExplored' | 'memberAt' | 'isCutOff' | 'listenerFor'> {
@@ -59,11 +59,10 @@ export class ClientProcess implements TestProcess, Instance {
   readonly #sleeps = new Set<(error: unknown) => void>();
   /** The reject functions of the pending `run` calls. */
   readonly #runs = new Set<(error: unknown) => void>();
+  readonly name: string;
 
-  constructor(
-    readonly name: string,
-    deps: ClientProcessDeps,
-  ) {
+  constructor(name: string, deps: ClientProcessDeps) {
+    this.name = name;
     const { seed, scheduler, process } = deps;
     this.#deps = deps;
     this.label = deps.deploys === 0 ? name : `${name} (${deps.deploys + 1})`;

@@ -8,15 +8,15 @@ import type {
   Transport,
   UnaryDone,
   UnaryOptions,
-} from '../client/transport/transport.js';
-import { KEEP_ALIVE, readKeepAliveResponse } from '../client/wire/lease-wire.js';
-import { serverFrame } from '../client/wire/server-frames.js';
-import type { Random } from '../server/lib/random.js';
-import type { InProcessServer } from '../server/rpc/call/in-process.js';
-import { type EventListener, SessionEvents } from './session-events.js';
-import { ClientStream, type ServedStream, type StreamMember, type StreamOutlet } from './virtual/client-stream.js';
-import { clockOf, type SimProcess } from './virtual/process.js';
-import type { VirtualTime } from './virtual/time.js';
+} from '../client/transport/transport.ts';
+import { KEEP_ALIVE, readKeepAliveResponse } from '../client/wire/lease-wire.ts';
+import { serverFrame } from '../client/wire/server-frames.ts';
+import type { Random } from '../server/lib/random.ts';
+import type { InProcessServer } from '../server/rpc/call/in-process.ts';
+import { type EventListener, SessionEvents } from './session-events.ts';
+import { ClientStream, type ServedStream, type StreamMember, type StreamOutlet } from './virtual/client-stream.ts';
+import { clockOf, type SimProcess } from './virtual/process.ts';
+import type { VirtualTime } from './virtual/time.ts';
 
 export interface ClientTransportDeps {
   readonly time: VirtualTime;

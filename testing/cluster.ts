@@ -1,12 +1,12 @@
 /** The test cluster: creates its members and clients, and applies faults to them. api.ts documents each method. */
-import { loadServices } from '../client/admin/services.js';
-import { checkInteger, invalid } from '../client/core/numbers.js';
-import { checkOptions, type NamesOf } from '../client/core/option-names.js';
-import { invalidArgument, messageOf } from '../client/core/quorate-error.js';
-import { checkInstalledNodeCron } from '../client/recipes/cron/installed-node-cron.js';
-import { loadParser } from '../client/recipes/cron/rule-parser.js';
-import type { Client } from '../client/index.js';
-import type { Random } from '../server/lib/random.js';
+import { loadServices } from '../client/admin/services.ts';
+import { checkInteger, invalid } from '../client/core/numbers.ts';
+import { checkOptions, type NamesOf } from '../client/core/option-names.ts';
+import { invalidArgument, messageOf } from '../client/core/quorate-error.ts';
+import { checkInstalledNodeCron } from '../client/recipes/cron/installed-node-cron.ts';
+import { loadParser } from '../client/recipes/cron/rule-parser.ts';
+import type { Client } from '../client/index.ts';
+import type { Random } from '../server/lib/random.ts';
 import type {
   FaultTarget,
   InstanceMain,
@@ -16,25 +16,25 @@ import type {
   TestMember,
   Trackable,
   TrackCallsOptions,
-} from './api.js';
-import { CallbackLog } from './caught-errors.js';
-import { ClientProcess, trackIo } from './client-process.js';
-import { Deploys } from './deploys.js';
-import { TestClusterError } from './errors.js';
-import { currentInstance } from './globals/instance.js';
-import { InstanceScope } from './globals/instance-scope.js';
-import { InstanceWarnings } from './instance-warnings.js';
-import { DependencyProxies } from './io/dependency-proxy.js';
-import { RealCalls } from './io/real-calls.js';
-import { MemberHost } from './member-host.js';
-import { PeerNetwork } from './peer-network.js';
-import { Scheduler } from './scheduler.js';
-import type { ClientEvent } from './session-events.js';
-import type { Step } from './steps/process-steps.js';
-import { Timeline } from './timeline.js';
-import { pick, streamOf } from './virtual/draws.js';
-import { drive } from './virtual/event-loop.js';
-import { type ProcessEvents, SimProcess, WALL_START } from './virtual/process.js';
+} from './api.ts';
+import { CallbackLog } from './caught-errors.ts';
+import { ClientProcess, trackIo } from './client-process.ts';
+import { Deploys } from './deploys.ts';
+import { TestClusterError } from './errors.ts';
+import { currentInstance } from './globals/instance.ts';
+import { InstanceScope } from './globals/instance-scope.ts';
+import { InstanceWarnings } from './instance-warnings.ts';
+import { DependencyProxies } from './io/dependency-proxy.ts';
+import { RealCalls } from './io/real-calls.ts';
+import { MemberHost } from './member-host.ts';
+import { PeerNetwork } from './peer-network.ts';
+import { Scheduler } from './scheduler.ts';
+import type { ClientEvent } from './session-events.ts';
+import type { Step } from './steps/process-steps.ts';
+import { Timeline } from './timeline.ts';
+import { pick, streamOf } from './virtual/draws.ts';
+import { drive } from './virtual/event-loop.ts';
+import { type ProcessEvents, SimProcess, WALL_START } from './virtual/process.ts';
 
 const OPTIONS: NamesOf<TestClusterOptions> = {
   members: true,

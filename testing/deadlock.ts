@@ -1,6 +1,6 @@
 /** Finds cycles of clients that wait for each other's locks. */
-import type { ByteString } from '../server/lib/bytes.js';
-import type { GrantEntry } from '../server/state/model/grant-entry.js';
+import type { ByteString } from '../server/lib/bytes.ts';
+import type { GrantEntry } from '../server/state/model/grant-entry.ts';
 
 /** The holders, or the waiters, of each lock. The `metadata` of an entry names its client. */
 export type EntriesByLock = ReadonlyMap<ByteString, readonly GrantEntry[]>;

@@ -1,8 +1,8 @@
 /** Replaces the process of an instance as a deploy does: SIGTERM, SIGKILL after a grace period, and a successor. */
-import type { ClientProcess } from './client-process.js';
-import { sigtermListenersOf } from './globals/sigterm-listeners.js';
-import type { Scheduler } from './scheduler.js';
-import type { Timeline } from './timeline.js';
+import type { ClientProcess } from './client-process.ts';
+import { sigtermListenersOf } from './globals/sigterm-listeners.ts';
+import type { Scheduler } from './scheduler.ts';
+import type { Timeline } from './timeline.ts';
 
 /** How often a deploy checks whether the old process has finished its shutdown. */
 const POLL_MS = 10;

@@ -1,5 +1,5 @@
 /** The errors of `quorate/testing`. Invalid arguments are reported as `QuorateError` with INVALID_ARGUMENT instead. */
-import type { Fault } from './api.js';
+import type { Fault } from './api.ts';
 
 /**
  * A test cannot continue.
@@ -12,12 +12,11 @@ import type { Fault } from './api.js';
  */
 export class TestClusterError extends Error {
   override readonly name = 'TestClusterError';
+  readonly code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED' | 'KILLED' | 'UNTESTED';
 
-  constructor(
-    readonly code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED' | 'KILLED' | 'UNTESTED',
-    message: string,
-  ) {
+  constructor(code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED' | 'KILLED' | 'UNTESTED', message: string) {
     super(message);
+    this.code = code;
   }
 }
 

@@ -1,10 +1,10 @@
 /** Runs a scenario once per seed, each time on a new test cluster with random faults, and shrinks the first failure. */
-import { checkInteger, invalid } from '../client/core/numbers.js';
-import { checkOptions, type NamesOf } from '../client/core/option-names.js';
-import type { ExploreOptions, ExploreReport, TestCluster } from './api.js';
-import { checkedSpan, TIME_LIMIT_MS } from './cluster.js';
-import { ScenarioError, TestClusterError } from './errors.js';
-import { Coverage } from './exploration/coverage.js';
+import { checkInteger, invalid } from '../client/core/numbers.ts';
+import { checkOptions, type NamesOf } from '../client/core/option-names.ts';
+import type { ExploreOptions, ExploreReport, TestCluster } from './api.ts';
+import { checkedSpan, TIME_LIMIT_MS } from './cluster.ts';
+import { ScenarioError, TestClusterError } from './errors.ts';
+import { Coverage } from './exploration/coverage.ts';
 import {
   DEPLOY_KINDS,
   FAULT_KINDS,
@@ -13,15 +13,15 @@ import {
   OUTAGE_KINDS,
   type PlannedFault,
   toPublic,
-} from './exploration/faults.js';
-import type { FaultPlan } from './exploration/injector.js';
-import { hasOutage, outagePlan } from './exploration/outage-plan.js';
-import { type EventScope, randomPlan } from './exploration/random-plan.js';
-import { checkReplay, formatFault, missedFaults, replayPlan, verifiedReplayPlan } from './exploration/replay.js';
-import { ReportBuilder, UNCONTROLLED } from './exploration/report.js';
-import { type Run, runScenario, type Setup } from './exploration/run.js';
-import { shrink } from './exploration/shrink.js';
-import { stepPlan } from './exploration/step-plan.js';
+} from './exploration/faults.ts';
+import type { FaultPlan } from './exploration/injector.ts';
+import { hasOutage, outagePlan } from './exploration/outage-plan.ts';
+import { type EventScope, randomPlan } from './exploration/random-plan.ts';
+import { checkReplay, formatFault, missedFaults, replayPlan, verifiedReplayPlan } from './exploration/replay.ts';
+import { ReportBuilder, UNCONTROLLED } from './exploration/report.ts';
+import { type Run, runScenario, type Setup } from './exploration/run.ts';
+import { shrink } from './exploration/shrink.ts';
+import { stepPlan } from './exploration/step-plan.ts';
 
 const OPTIONS: NamesOf<ExploreOptions> = {
   seeds: true,

@@ -1,11 +1,11 @@
 /** The public API of `quorate/testing`: a deterministic cluster with faults, for the tests of an application. */
-import { invalid } from '../client/core/numbers.js';
-import type { ExploreOptions, ExploreReport, TestCluster, TestClusterOptions, TrackCallsOptions } from './api.js';
-import { VirtualCluster } from './cluster.js';
-import { runSeeds } from './explore.js';
+import { invalid } from '../client/core/numbers.ts';
+import type { ExploreOptions, ExploreReport, TestCluster, TestClusterOptions, TrackCallsOptions } from './api.ts';
+import { VirtualCluster } from './cluster.ts';
+import { runSeeds } from './explore.ts';
 
-export type * from './api.js';
-export { ScenarioError, TestClusterError } from './errors.js';
+export type * from './api.ts';
+export { ScenarioError, TestClusterError } from './errors.ts';
 
 /**
  * Starts a cluster inside this process, without ports or files, and resolves when it has a leader.

@@ -1,7 +1,7 @@
 /** Collects the signs that an instance's code escaped the test, so that a passing run may have missed a bug. */
-import { messageOf, propertyOf } from '../client/core/quorate-error.js';
-import { applicationFrame, signatureOf } from './application-frame.js';
-import type { RealWait } from './globals/real-waits.js';
+import { messageOf, propertyOf } from '../client/core/quorate-error.ts';
+import { applicationFrame, signatureOf } from './application-frame.ts';
+import type { RealWait } from './globals/real-waits.ts';
 
 const REMEDIES: Readonly<Record<RealWait, string>> = {
   'a real timer': 'Pass { virtualGlobals: true } to explore',

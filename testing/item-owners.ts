@@ -1,9 +1,9 @@
 /** Follows the owners of the items of work sets, and describes their changes for the timeline. */
-import { layoutPattern, WORK_SET_LAYOUT } from '../common/recipes/layouts.js';
-import { decodeWorker, OWNERS, WORKERS } from '../common/recipes/sets.js';
-import { keyOfItemId } from '../common/recipes/work-sets.js';
-import { type ByteString, bytesFrom } from '../server/lib/bytes.js';
-import type { Event } from '../server/state/model/result.js';
+import { layoutPattern, WORK_SET_LAYOUT } from '../common/recipes/layouts.ts';
+import { decodeWorker, OWNERS, WORKERS } from '../common/recipes/sets.ts';
+import { keyOfItemId } from '../common/recipes/work-sets.ts';
+import { type ByteString, bytesFrom } from '../server/lib/bytes.ts';
+import type { Event } from '../server/state/model/result.ts';
 
 const SET_KEY = layoutPattern({ ...WORK_SET_LAYOUT, keys: `(${WORKERS}|${OWNERS})([^/]+)` });
 /** A line names this many of its items. */

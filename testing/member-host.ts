@@ -1,33 +1,33 @@
 /** One member of a test cluster: its disk, which survives restarts, and the real services that run on it. */
-import { silentLogger as logger } from '../server/lib/logger.js';
-import type { Random } from '../server/lib/random.js';
-import { Tokens } from '../server/member/auth/tokens.js';
-import type { Diagnosis } from '../server/member/diagnosis/diagnosis.js';
-import { TransportTap } from '../server/member/diagnosis/transport-tap.js';
-import { KvMember } from '../server/member/kv-member.js';
-import { createMemberServices } from '../server/member/member-services.js';
-import { rebuildState } from '../server/node/apply/rebuild.js';
-import type { NodeObserver } from '../server/node/node-deps.js';
-import type { NodeOptions } from '../server/node/options.js';
-import { RaftNode } from '../server/node/raft-node.js';
-import type { NodeId } from '../server/raft/types.js';
-import { InProcessServer } from '../server/rpc/call/in-process.js';
-import { RequestLimiter } from '../server/rpc/call/request-limiter.js';
-import { type ClientServices, registerClientServices } from '../server/rpc/client-services.js';
-import { Stats } from '../server/stats/stats.js';
-import type { MemberStore } from '../server/storage/member-store.js';
-import { openMemberStore } from '../server/storage/open-member-store.js';
-import type { TestMember } from './api.js';
-import type { MemberProcess, PeerNetwork } from './peer-network.js';
-import type { Scheduler } from './scheduler.js';
-import type { Timeline } from './timeline.js';
-import { drawCut, VirtualDisk } from './virtual/disk.js';
-import { between, streamOf } from './virtual/draws.js';
-import { simEngine } from './virtual/engine.js';
-import { SimIdentityFile } from './virtual/identity-file.js';
-import { plainDiagnosis } from './virtual/plain-diagnosis.js';
-import { plainSecrets as secrets } from './virtual/plain-secrets.js';
-import type { SimProcess } from './virtual/process.js';
+import { silentLogger as logger } from '../server/lib/logger.ts';
+import type { Random } from '../server/lib/random.ts';
+import { Tokens } from '../server/member/auth/tokens.ts';
+import type { Diagnosis } from '../server/member/diagnosis/diagnosis.ts';
+import { TransportTap } from '../server/member/diagnosis/transport-tap.ts';
+import { KvMember } from '../server/member/kv-member.ts';
+import { createMemberServices } from '../server/member/member-services.ts';
+import { rebuildState } from '../server/node/apply/rebuild.ts';
+import type { NodeObserver } from '../server/node/node-deps.ts';
+import type { NodeOptions } from '../server/node/options.ts';
+import { RaftNode } from '../server/node/raft-node.ts';
+import type { NodeId } from '../server/raft/types.ts';
+import { InProcessServer } from '../server/rpc/call/in-process.ts';
+import { RequestLimiter } from '../server/rpc/call/request-limiter.ts';
+import { type ClientServices, registerClientServices } from '../server/rpc/client-services.ts';
+import { Stats } from '../server/stats/stats.ts';
+import type { MemberStore } from '../server/storage/member-store.ts';
+import { openMemberStore } from '../server/storage/open-member-store.ts';
+import type { TestMember } from './api.ts';
+import type { MemberProcess, PeerNetwork } from './peer-network.ts';
+import type { Scheduler } from './scheduler.ts';
+import type { Timeline } from './timeline.ts';
+import { drawCut, VirtualDisk } from './virtual/disk.ts';
+import { between, streamOf } from './virtual/draws.ts';
+import { simEngine } from './virtual/engine.ts';
+import { SimIdentityFile } from './virtual/identity-file.ts';
+import { plainDiagnosis } from './virtual/plain-diagnosis.ts';
+import { plainSecrets as secrets } from './virtual/plain-secrets.ts';
+import type { SimProcess } from './virtual/process.ts';
 
 export interface MemberDeps {
   readonly seed: number;
@@ -78,11 +78,10 @@ export class MemberHost implements TestMember {
   readonly #identityFile = new SimIdentityFile();
   #current: MemberProcess | undefined;
   #started: Promise<void> = Promise.resolve();
+  readonly id: NodeId;
 
-  constructor(
-    readonly id: NodeId,
-    deps: MemberDeps,
-  ) {
+  constructor(id: NodeId, deps: MemberDeps) {
+    this.id = id;
     this.name = `m${id}`;
     this.address = `${this.name}:2379`;
     this.#deps = deps;

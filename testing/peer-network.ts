@@ -1,14 +1,14 @@
 /** Connects the Raft nodes of a test cluster over the virtual network. */
-import { FEATURE_LEVEL } from '../server/lib/feature-level.js';
-import type { PeerReceiver, PeerTransport } from '../server/node/ports.js';
-import type { NodeId } from '../server/raft/types.js';
-import { channelOf } from '../server/rpc/peer/peer-frames.js';
-import type { Timeline } from './timeline.js';
-import { streamOf } from './virtual/draws.js';
-import { VirtualNetwork } from './virtual/network.js';
-import type { SimProcess } from './virtual/process.js';
-import { type PeerProcess, SnapshotStreams } from './virtual/snapshot-streams.js';
-import type { VirtualTime } from './virtual/time.js';
+import { FEATURE_LEVEL } from '../server/lib/feature-level.ts';
+import type { PeerReceiver, PeerTransport } from '../server/node/ports.ts';
+import type { NodeId } from '../server/raft/types.ts';
+import { channelOf } from '../server/rpc/peer/peer-frames.ts';
+import type { Timeline } from './timeline.ts';
+import { streamOf } from './virtual/draws.ts';
+import { VirtualNetwork } from './virtual/network.ts';
+import type { SimProcess } from './virtual/process.ts';
+import { type PeerProcess, SnapshotStreams } from './virtual/snapshot-streams.ts';
+import type { VirtualTime } from './virtual/time.ts';
 
 export interface MemberProcess extends PeerProcess {
   receiver: PeerReceiver | undefined;

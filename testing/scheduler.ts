@@ -5,10 +5,10 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 import * as timers from 'node:timers';
-import type { Timer } from '../server/lib/clock.js';
-import { TestClusterError } from './errors.js';
-import { drive } from './virtual/event-loop.js';
-import { UNITS_PER_MS, VirtualTime } from './virtual/time.js';
+import type { Timer } from '../server/lib/clock.ts';
+import { TestClusterError } from './errors.ts';
+import { drive } from './virtual/event-loop.ts';
+import { UNITS_PER_MS, VirtualTime } from './virtual/time.ts';
 
 /** Captured at import, because a test may install fake timers. */
 const { setTimeout, clearTimeout } = timers;
@@ -47,8 +47,11 @@ interface Tracked {
 
 /** Reports the due time of each new event. */
 class ObservedTime extends VirtualTime {
-  constructor(readonly onScheduled: (at: number) => void) {
+  readonly onScheduled: (at: number) => void;
+
+  constructor(onScheduled: (at: number) => void) {
     super();
+    this.onScheduled = onScheduled;
   }
 
   override at(units: number, callback: () => void): Timer {

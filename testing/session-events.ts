@@ -1,8 +1,8 @@
 /** Reads the frames of one session stream, and reports the events at which `explore` can place a fault. */
-import type { TxnRequest } from '@quorate/proto/etcd/kv.js';
-import { ClientFrame, type Reply, type Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
-import { COPY_PREFIX } from '../client/recipes/data/config.js';
-import type { FaultEvent } from './api.js';
+import type { TxnRequest } from '../proto/gen/etcd/kv.ts';
+import { ClientFrame, type Reply, type Request, ServerFrame } from '../proto/gen/quorate/v1/session.ts';
+import { COPY_PREFIX } from '../client/recipes/data/config.ts';
+import type { FaultEvent } from './api.ts';
 
 export interface ClientEvent {
   readonly client: string;

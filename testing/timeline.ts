@@ -1,12 +1,12 @@
 /** The timeline of a test cluster: its faults, Raft leaders, locks, jobs and items, as lines of text. */
-import { type ByteString, bytesFrom } from '../server/lib/bytes.js';
-import type { Command } from '../server/state/model/command.js';
-import type { GrantEntry } from '../server/state/model/grant-entry.js';
-import type { Event } from '../server/state/model/result.js';
-import type { StateMachine } from '../server/state/state-machine.js';
-import { findCycle } from './deadlock.js';
-import { ItemOwners } from './item-owners.js';
-import type { VirtualTime } from './virtual/time.js';
+import { type ByteString, bytesFrom } from '../server/lib/bytes.ts';
+import type { Command } from '../server/state/model/command.ts';
+import type { GrantEntry } from '../server/state/model/grant-entry.ts';
+import type { Event } from '../server/state/model/result.ts';
+import type { StateMachine } from '../server/state/state-machine.ts';
+import { findCycle } from './deadlock.ts';
+import { ItemOwners } from './item-owners.ts';
+import type { VirtualTime } from './virtual/time.ts';
 
 const ENTRIES_MAX = 10_000;
 const TEXT_LENGTH_MAX = 200;

@@ -1,8 +1,8 @@
-import { Auth, Roles, Users } from './auth.js';
-import { Diagnosis } from './diagnosis.js';
-import { Alarms, Maintenance } from './maintenance.js';
-import { Members } from './members.js';
-import { AdminRpc, type AdminRpcDeps } from './rpc.js';
+import { Auth, Roles, Users } from './auth.ts';
+import { Diagnosis } from './diagnosis.ts';
+import { Alarms, Maintenance } from './maintenance.ts';
+import { Members } from './members.ts';
+import { AdminRpc, type AdminRpcDeps } from './rpc.ts';
 
 /**
  * Cluster administration: `client.admin`, or the result of `createAdmin`.

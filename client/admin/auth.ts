@@ -1,10 +1,10 @@
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { checkRange } from '../api/requests.js';
-import { invalid } from '../core/numbers.js';
-import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import { boundsOf, isSingleKey, type KeyRange } from '../wire/key-range.js';
-import type { AdminCallOptions, AdminRpc } from './rpc.js';
-import { bufferFrom } from '../wire/bytes.js';
+import { AuthDefinition } from '../../proto/gen/etcd/auth.ts';
+import { checkRange } from '../api/requests.ts';
+import { invalid } from '../core/numbers.ts';
+import { invalidArgument, QuorateError } from '../core/quorate-error.ts';
+import { boundsOf, isSingleKey, type KeyRange } from '../wire/key-range.ts';
+import type { AdminCallOptions, AdminRpc } from './rpc.ts';
+import { bufferFrom } from '../wire/bytes.ts';
 
 /** The access levels of a permission, indexed by etcd's `Permission.Type` enum. */
 const ACCESS: readonly Access[] = ['read', 'write', 'readwrite'];

@@ -1,10 +1,10 @@
-import { checkOptions } from '../core/option-names.js';
-import type { LookResponse } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { type LeaseId, leaseIdFrom } from '../core/ids.js';
-import { checkInteger, invalid, UINT32_MAX } from '../core/numbers.js';
-import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
-import { diagnosisService } from './services.js';
-import { parseId, plain, type ResponseHeader } from './values.js';
+import { checkOptions } from '../core/option-names.ts';
+import type { LookResponse } from '../../proto/gen/quorate/v1/diagnosis.ts';
+import { type LeaseId, leaseIdFrom } from '../core/ids.ts';
+import { checkInteger, invalid, UINT32_MAX } from '../core/numbers.ts';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.ts';
+import { diagnosisService } from './services.ts';
+import { parseId, plain, type ResponseHeader } from './values.ts';
 
 /** The names of the Raft roles, indexed by the protobuf enum `MemberRole`. */
 const ROLES = ['follower', 'preCandidate', 'candidate', 'leader', 'learner'] as const;

@@ -1,11 +1,11 @@
-import { formatId } from '#common/format.js';
-import type { CallOptions } from '../calls/caller.js';
-import { checkInteger, invalid } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
-import type { Stream } from '../transport/transport.js';
-import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
-import { maintenanceService } from './services.js';
-import { parseId, plain, type ResponseHeader } from './values.js';
+import { formatId } from '../../common/format.ts';
+import type { CallOptions } from '../calls/caller.ts';
+import { checkInteger, invalid } from '../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.ts';
+import type { Stream } from '../transport/transport.ts';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.ts';
+import { maintenanceService } from './services.ts';
+import { parseId, plain, type ResponseHeader } from './values.ts';
 
 /** The fields of etcd's `StatusResponse`, and the `host:port` of the member that sent it. Sizes are in bytes. */
 export interface MemberStatus {

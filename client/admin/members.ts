@@ -1,12 +1,12 @@
-import { checkOptions } from '../core/option-names.js';
-import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
-import { formatId } from '#common/format.js';
-import { addressOf } from '#common/endpoints.js';
-import { invalid } from '../core/numbers.js';
-import { QuorateError } from '../core/quorate-error.js';
-import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
-import { clusterService, maintenanceService } from './services.js';
-import { parseId } from './values.js';
+import { checkOptions } from '../core/option-names.ts';
+import type { Member as WireMember } from '../../proto/gen/etcd/cluster.ts';
+import { formatId } from '../../common/format.ts';
+import { addressOf } from '../../common/endpoints.ts';
+import { invalid } from '../core/numbers.ts';
+import { QuorateError } from '../core/quorate-error.ts';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.ts';
+import { clusterService, maintenanceService } from './services.ts';
+import { parseId } from './values.ts';
 
 /** Time limit of the check whether an address leads to the leader. */
 const PROBE_MS = 2_000;

@@ -1,19 +1,19 @@
 /** Sends admin RPCs with failover. It opens no session, which needs a leader, so it also works without one. */
-import { parseGivenAddress } from '#common/endpoints.js';
-import { callError, failoverCodes } from '../calls/call-faults.js';
-import type { CallerOptions, CallOptions } from '../calls/caller.js';
-import type { ConnectionManager } from '../calls/failover/connection-manager.js';
-import { StreamReader } from '../calls/stream/stream-reader.js';
-import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
-import { checkObject } from '../core/argument-types.js';
-import type { ErrorCode } from '../core/error-code.js';
-import { deadlineAfter, invalid } from '../core/numbers.js';
-import { describeTimeout } from '../calls/timeout-errors.js';
-import { checkOptions } from '../core/option-names.js';
-import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
-import { onAbort } from '../lib/on-abort.js';
-import type { CallStatus, Connection, Stream } from '../transport/transport.js';
-import type { Authenticator } from '../calls/authenticator.js';
+import { parseGivenAddress } from '../../common/endpoints.ts';
+import { callError, failoverCodes } from '../calls/call-faults.ts';
+import type { CallerOptions, CallOptions } from '../calls/caller.ts';
+import type { ConnectionManager } from '../calls/failover/connection-manager.ts';
+import { StreamReader } from '../calls/stream/stream-reader.ts';
+import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.ts';
+import { checkObject } from '../core/argument-types.ts';
+import type { ErrorCode } from '../core/error-code.ts';
+import { deadlineAfter, invalid } from '../core/numbers.ts';
+import { describeTimeout } from '../calls/timeout-errors.ts';
+import { checkOptions } from '../core/option-names.ts';
+import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.ts';
+import { onAbort } from '../lib/on-abort.ts';
+import type { CallStatus, Connection, Stream } from '../transport/transport.ts';
+import type { Authenticator } from '../calls/authenticator.ts';
 
 /** Options of every admin call. */
 export interface AdminCallOptions extends CallOptions {

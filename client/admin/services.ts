@@ -1,10 +1,10 @@
 /** Loads generated services on first use, so that a program without admin calls does not load them at startup. */
-export const clusterService = once(async () => (await import('@quorate/proto/etcd/cluster.js')).ClusterDefinition);
+export const clusterService = once(async () => (await import('../../proto/gen/etcd/cluster.ts')).ClusterDefinition);
 export const maintenanceService = once(
-  async () => (await import('@quorate/proto/etcd/maintenance.js')).MaintenanceDefinition,
+  async () => (await import('../../proto/gen/etcd/maintenance.ts')).MaintenanceDefinition,
 );
 export const diagnosisService = once(
-  async () => (await import('@quorate/proto/quorate/v1/diagnosis.js')).DiagnosisDefinition,
+  async () => (await import('../../proto/gen/quorate/v1/diagnosis.ts')).DiagnosisDefinition,
 );
 
 /** Loads all of them now. A test cluster needs this, because even a repeated import takes real time. */

@@ -1,6 +1,6 @@
 /** Checks the arguments of admin calls, and converts protobuf messages to the SDK's plain values. */
-import { formatId } from '#common/format.js';
-import { invalid } from '../core/numbers.js';
+import { formatId } from '../../common/format.ts';
+import { invalid } from '../core/numbers.ts';
 
 /** Identifies the member that sent a response, and its state at that moment. IDs have 16 hexadecimal digits. */
 export interface ResponseHeader {

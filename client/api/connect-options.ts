@@ -1,16 +1,16 @@
 /** The options of `connect` and `createAdmin`, and their validation. */
-import type { Login } from '#common/connection-settings.js';
-import type { Credentials, FileCredentials } from '../calls/credentials.js';
-import { isRecord, wrongType } from '../core/argument-types.js';
-import { checkOptions, type NamesOf } from '../core/option-names.js';
-import type { PlainOptions } from '../core/plain-options.js';
-import { invalidArgument } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import type { Random } from '../lib/random.js';
-import type { TlsOptions } from '../transport/tls-credentials.js';
-import type { Transport } from '../transport/transport.js';
-import type { Bytes } from '../wire/bytes.js';
+import type { Login } from '../../common/connection-settings.ts';
+import type { Credentials, FileCredentials } from '../calls/credentials.ts';
+import { isRecord, wrongType } from '../core/argument-types.ts';
+import { checkOptions, type NamesOf } from '../core/option-names.ts';
+import type { PlainOptions } from '../core/plain-options.ts';
+import { invalidArgument } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { Random } from '../lib/random.ts';
+import type { TlsOptions } from '../transport/tls-credentials.ts';
+import type { Transport } from '../transport/transport.ts';
+import type { Bytes } from '../wire/bytes.ts';
 
 /** Options of `connect`. An unknown option throws INVALID_ARGUMENT. */
 export interface ConnectOptions extends PlainOptions {

@@ -1,7 +1,7 @@
 /** Reads and adds the decimal integers of `kv.add`, by the same rules as a member. */
-import { QuorateError } from '../core/quorate-error.js';
-import type { KeyValue } from '../wire/key-value.js';
-import type { AddOptions } from './txn.js';
+import { QuorateError } from '../core/quorate-error.ts';
+import type { KeyValue } from '../wire/key-value.ts';
+import type { AddOptions } from './txn.ts';
 
 const INTEGER = /^(?:0|-?[1-9]\d*)$/;
 const VALUE_BYTES_MAX = 17;

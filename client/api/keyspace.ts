@@ -1,18 +1,18 @@
-import { checkMethod, wrongType } from '../core/argument-types.js';
-import type { LeaseId, Revision } from '../core/ids.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
-import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { CallOptions } from '../calls/caller.js';
-import type { Bytes } from '../wire/bytes.js';
-import type { KeyValue } from '../wire/key-value.js';
-import type { DeleteResult, PutResult } from '../wire/kv-responses.js';
-import type { DeleteCause, WatchEvent } from '../wire/watch-wire.js';
-import { closableIterator } from './closable-iterator.js';
-import type { Kv, LeaseOptions, ListOptions, ReadOptions, ScanOptions, UpdateResult } from './kv.js';
-import type { StandardSchema } from './standard-schema.js';
-import type { PutOptions } from './txn.js';
-import { type Codec, orInvalid, TypedValues } from './typed-values.js';
-import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchBatch, type WatchOptions } from './watch.js';
+import { checkMethod, wrongType } from '../core/argument-types.ts';
+import type { LeaseId, Revision } from '../core/ids.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.ts';
+import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.ts';
+import type { CallOptions } from '../calls/caller.ts';
+import type { Bytes } from '../wire/bytes.ts';
+import type { KeyValue } from '../wire/key-value.ts';
+import type { DeleteResult, PutResult } from '../wire/kv-responses.ts';
+import type { DeleteCause, WatchEvent } from '../wire/watch-wire.ts';
+import { closableIterator } from './closable-iterator.ts';
+import type { Kv, LeaseOptions, ListOptions, ReadOptions, ScanOptions, UpdateResult } from './kv.ts';
+import type { StandardSchema } from './standard-schema.ts';
+import type { PutOptions } from './txn.ts';
+import { type Codec, orInvalid, TypedValues } from './typed-values.ts';
+import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchBatch, type WatchOptions } from './watch.ts';
 
 /** Converts between a typed key and the text that follows the prefix of a keyspace. */
 export interface KeyCodec<Key> {

@@ -1,27 +1,27 @@
-import { checkObject, wrongType } from '../core/argument-types.js';
-import type { Revision } from '../core/ids.js';
-import { describeTimeout, describeTimeouts, runCallback } from '../calls/timeout-errors.js';
-import { checkInteger } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
-import type { PlainOptions } from '../core/plain-options.js';
-import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { Caller, CallOptions } from '../calls/caller.js';
-import { KeyedQueue } from '../calls/keyed-queue.js';
-import type { RangeChunk } from '../calls/stream/range-stream.js';
-import { pauseAfterConflict, timeLeft, withTimeout } from '../calls/waiting.js';
-import type { Clock } from '../lib/clock.js';
-import type { Random } from '../lib/random.js';
-import { type Bytes, bufferFrom } from '../wire/bytes.js';
-import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
-import type { KeyValue } from '../wire/key-value.js';
-import type { CompactResult, DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.js';
-import type { Sort } from '../wire/kv-requests.js';
-import type { Consistency, Request } from '../wire/request.js';
-import type { AddResult, AppendResult } from '../wire/txn-wire.js';
-import { checkKey, type Requests } from './requests.js';
-import { CallContext } from './call-context.js';
-import { addWithinBounds } from './decimal.js';
-import type { TxnDeps } from './send-txn.js';
+import { checkObject, wrongType } from '../core/argument-types.ts';
+import type { Revision } from '../core/ids.ts';
+import { describeTimeout, describeTimeouts, runCallback } from '../calls/timeout-errors.ts';
+import { checkInteger } from '../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.ts';
+import type { PlainOptions } from '../core/plain-options.ts';
+import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.ts';
+import type { Caller, CallOptions } from '../calls/caller.ts';
+import { KeyedQueue } from '../calls/keyed-queue.ts';
+import type { RangeChunk } from '../calls/stream/range-stream.ts';
+import { pauseAfterConflict, timeLeft, withTimeout } from '../calls/waiting.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Random } from '../lib/random.ts';
+import { type Bytes, bufferFrom } from '../wire/bytes.ts';
+import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.ts';
+import type { KeyValue } from '../wire/key-value.ts';
+import type { CompactResult, DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.ts';
+import type { Sort } from '../wire/kv-requests.ts';
+import type { Consistency, Request } from '../wire/request.ts';
+import type { AddResult, AppendResult } from '../wire/txn-wire.ts';
+import { checkKey, type Requests } from './requests.ts';
+import { CallContext } from './call-context.ts';
+import { addWithinBounds } from './decimal.ts';
+import type { TxnDeps } from './send-txn.ts';
 import {
   ADD_OPTIONS,
   addition,
@@ -37,7 +37,7 @@ import {
   type PutOptions,
   ttlOf,
   Txn,
-} from './txn.js';
+} from './txn.ts';
 
 /** Options of a key-value read. */
 export interface ReadOptions extends CallOptions {

@@ -1,5 +1,5 @@
 /** The lifecycle events of a client's leases, and the warnings that the client logs for them. */
-import type { LeaseId } from '../core/ids.js';
+import type { LeaseId } from '../core/ids.ts';
 
 export type LeaseEvent =
   /** `ttlMs` is the TTL that the cluster granted, and `requestedMs` is the TTL that the caller passed. */

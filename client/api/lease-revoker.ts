@@ -3,17 +3,17 @@
  * the holder of such a lock needs a forced one. In the background, the lease is instead
  * emptied of everything else, and then expires or is revoked after the delay.
  */
-import type { Caller, CallOptions } from '../calls/caller.js';
-import { retryLoop } from '../calls/retry-loop.js';
-import { orAborted, pause } from '../calls/waiting.js';
-import type { LeaseId } from '../core/ids.js';
-import { CLOCK_DRIFT } from '../core/lease-deadline.js';
-import { isQuorateError, isUnavailable, type QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import type { Random } from '../lib/random.js';
-import { grantRelease } from '../wire/grant-wire.js';
-import { leaseRevoke, leaseTimeToLive, type RevokeFlags } from '../wire/lease-wire.js';
-import type { Requests } from './requests.js';
+import type { Caller, CallOptions } from '../calls/caller.ts';
+import { retryLoop } from '../calls/retry-loop.ts';
+import { orAborted, pause } from '../calls/waiting.ts';
+import type { LeaseId } from '../core/ids.ts';
+import { CLOCK_DRIFT } from '../core/lease-deadline.ts';
+import { isQuorateError, isUnavailable, type QuorateError } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Random } from '../lib/random.ts';
+import { grantRelease } from '../wire/grant-wire.ts';
+import { leaseRevoke, leaseTimeToLive, type RevokeFlags } from '../wire/lease-wire.ts';
+import type { Requests } from './requests.ts';
 
 export interface RevokerDeps {
   readonly caller: Caller;

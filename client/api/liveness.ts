@@ -1,6 +1,6 @@
 /** The public side of liveness. `recipes/supervision/unfinished-callbacks.ts` decides it. */
-import type { ClientState } from '../calls/caller.js';
-import { wrongType } from '../core/argument-types.js';
+import type { ClientState } from '../calls/caller.ts';
+import { wrongType } from '../core/argument-types.ts';
 
 /** A global symbol, because `isLive` can come from another copy of this package. */
 const IS_LIVE = Symbol.for('@quorate/client/is-live');

@@ -1,8 +1,8 @@
 /** Tracks the watches of a client, so that `client.close` can end them. */
-import type { WatchStart } from '../calls/watch-starts.js';
-import { checkCapacity, WATCHES_MAX } from '../core/capacity.js';
-import type { KeyRange } from '../wire/key-range.js';
-import { Watch, type WatchOptions, type WatchDeps } from './watch.js';
+import type { WatchStart } from '../calls/watch-starts.ts';
+import { checkCapacity, WATCHES_MAX } from '../core/capacity.ts';
+import type { KeyRange } from '../wire/key-range.ts';
+import { Watch, type WatchOptions, type WatchDeps } from './watch.ts';
 
 /** A watch serves a `loop` of the application, its `wait` at a latch or barrier, or a `recipe` such as a mirror. */
 export type WatchReader = 'loop' | 'wait' | 'recipe';

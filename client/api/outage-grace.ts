@@ -3,13 +3,13 @@
  * renewal proves only the lease. A steal or a forced release leaves the lease alive, so the cluster must also check each
  * token on it.
  */
-import type { CallOptions } from '../calls/caller.js';
-import { retryLoop } from '../calls/retry-loop.js';
-import type { HeldLease } from '../calls/stream/kept-lease.js';
-import { isQuorateError, isUnavailable, messageOf, QuorateError } from '../core/quorate-error.js';
-import { type AwaitFields, grantAwait } from '../wire/grant-wire.js';
-import type { Guard } from '../wire/txn-wire.js';
-import type { RevokerDeps } from './lease-revoker.js';
+import type { CallOptions } from '../calls/caller.ts';
+import { retryLoop } from '../calls/retry-loop.ts';
+import type { HeldLease } from '../calls/stream/kept-lease.ts';
+import { isQuorateError, isUnavailable, messageOf, QuorateError } from '../core/quorate-error.ts';
+import { type AwaitFields, grantAwait } from '../wire/grant-wire.ts';
+import type { Guard } from '../wire/txn-wire.ts';
+import type { RevokerDeps } from './lease-revoker.ts';
 
 /** Identifies a lock by its acquire request, or a job or partition by its keys. */
 export type Held =

@@ -1,6 +1,6 @@
 /** The public side of the option `progressTimeout`. `recipes/supervision/supervise.ts` enforces the limit. */
-import { hasMethod, wrongType } from '../core/argument-types.js';
-import { propertyOf } from '../core/quorate-error.js';
+import { hasMethod, wrongType } from '../core/argument-types.ts';
+import { propertyOf } from '../core/quorate-error.ts';
 
 /** The option of every call that runs a callback under a lock. */
 export interface ProgressOptions {

@@ -1,5 +1,5 @@
-import { wrongType } from '../core/argument-types.js';
-import type { ClientState } from '../calls/caller.js';
+import { wrongType } from '../core/argument-types.ts';
+import type { ClientState } from '../calls/caller.ts';
 
 /**
  * Returns true from the client's first connection until `close`, without a request. Use it in a readiness probe: it

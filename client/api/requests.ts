@@ -1,13 +1,13 @@
 /** Builds key-value requests: validates the arguments, encodes the message and selects the response decoder. */
-import { isRecord, wrongType } from '../core/argument-types.js';
-import type { Revision } from '../core/ids.js';
-import { checkInteger, invalid } from '../core/numbers.js';
-import { checkOptions } from '../core/option-names.js';
-import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
-import { ByteWriter } from '../wire/byte-writer.js';
-import type { Bytes } from '../wire/bytes.js';
-import { isEmptyRange, isSingleKey, type KeyRange, type Namespace } from '../wire/key-range.js';
-import type { KeyValue } from '../wire/key-value.js';
+import { isRecord, wrongType } from '../core/argument-types.ts';
+import type { Revision } from '../core/ids.ts';
+import { checkInteger, invalid } from '../core/numbers.ts';
+import { checkOptions } from '../core/option-names.ts';
+import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.ts';
+import { ByteWriter } from '../wire/byte-writer.ts';
+import type { Bytes } from '../wire/bytes.ts';
+import { isEmptyRange, isSingleKey, type KeyRange, type Namespace } from '../wire/key-range.ts';
+import type { KeyValue } from '../wire/key-value.ts';
 import {
   type CompactResult,
   type DeleteResult,
@@ -18,7 +18,7 @@ import {
   readPut,
   readPutWithPrev,
   readRange,
-} from '../wire/kv-responses.js';
+} from '../wire/kv-responses.ts';
 import {
   type PutFields,
   type RangeFields,
@@ -27,8 +27,8 @@ import {
   writeDeleteRequest,
   writePutRequest,
   writeRangeRequest,
-} from '../wire/kv-requests.js';
-import type { Consistency, Request } from '../wire/request.js';
+} from '../wire/kv-requests.ts';
+import type { Consistency, Request } from '../wire/request.ts';
 import {
   type AddResult,
   type Condition,
@@ -39,7 +39,7 @@ import {
   type TxnOp,
   writeGuardedTxn,
   writeTxnRequest,
-} from '../wire/txn-wire.js';
+} from '../wire/txn-wire.ts';
 
 /** The highest operand that members accept in a count comparison. */
 const COUNT_COMPARE_MAX = 100_000;

@@ -1,13 +1,13 @@
 /** Sends a transaction: chooses the leases of its expiring keys, and reports operations that the server lacks. */
-import type { LoggerDeps } from '../lib/logger.js';
-import type { Caller, CallOptions } from '../calls/caller.js';
-import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.js';
-import type { FailureSource } from '../calls/timeout-errors.js';
-import type { LeaseId } from '../core/ids.js';
-import { isQuorateError, QuorateError, unsupportedByEtcd } from '../core/quorate-error.js';
-import type { Condition, Guard, TxnOp } from '../wire/txn-wire.js';
-import type { Requests } from './requests.js';
-import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-releases.js';
+import type { LoggerDeps } from '../lib/logger.ts';
+import type { Caller, CallOptions } from '../calls/caller.ts';
+import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.ts';
+import type { FailureSource } from '../calls/timeout-errors.ts';
+import type { LeaseId } from '../core/ids.ts';
+import { isQuorateError, QuorateError, unsupportedByEtcd } from '../core/quorate-error.ts';
+import type { Condition, Guard, TxnOp } from '../wire/txn-wire.ts';
+import type { Requests } from './requests.ts';
+import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-releases.ts';
 
 export interface TxnDeps extends LoggerDeps, FailureSource {
   readonly caller: Caller;

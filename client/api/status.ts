@@ -1,10 +1,10 @@
 /** Delivers a client's connection and lease events to the iterators of `client.status()`. */
-import { checkCapacity } from '../core/capacity.js';
-import type { LeaseId } from '../core/ids.js';
-import type { QuorateError } from '../core/quorate-error.js';
-import type { HistoryChange } from '../calls/history.js';
-import { onAbort } from '../lib/on-abort.js';
-import { closableIterator } from './closable-iterator.js';
+import { checkCapacity } from '../core/capacity.ts';
+import type { LeaseId } from '../core/ids.ts';
+import type { QuorateError } from '../core/quorate-error.ts';
+import type { HistoryChange } from '../calls/history.ts';
+import { onAbort } from '../lib/on-abort.ts';
+import { closableIterator } from './closable-iterator.ts';
 
 /** A connection or lease event from `client.status()`, for monitoring. */
 export type Status =

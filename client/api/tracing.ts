@@ -4,11 +4,11 @@
  * Messages contain no keys or values.
  */
 import { type Channel, channel, tracingChannel } from 'node:diagnostics_channel';
-import type { Caller, CallOptions, Writes } from '../calls/caller.js';
-import type { Revision } from '../core/ids.js';
-import { checkedTraceparent } from '../core/trace-context.js';
-import type { CallTrace, Request, RequestKind } from '../wire/request.js';
-import { type RequestSubject, subjectOf } from '../wire/request-subject.js';
+import type { Caller, CallOptions, Writes } from '../calls/caller.ts';
+import type { Revision } from '../core/ids.ts';
+import { checkedTraceparent } from '../core/trace-context.ts';
+import type { CallTrace, Request, RequestKind } from '../wire/request.ts';
+import { type RequestSubject, subjectOf } from '../wire/request-subject.ts';
 
 /**
  * The message of the `quorate:request` tracing channel, to which Node adds `result` or `error`. `attempts`, `member`,

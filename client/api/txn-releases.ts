@@ -2,13 +2,13 @@
  * Commits transactions that release locks. A cached lock (`keepFor`) must stay held, so its transaction is split: it
  * requires the locks, and ordinary releases follow it.
  */
-import type { Caller, CallOptions } from '../calls/caller.js';
-import { timeLeft } from '../calls/waiting.js';
-import { assertNotLost } from '../core/outage-options.js';
-import { isQuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import type { Request } from '../wire/request.js';
-import type { DecodedTxn, Guard, TxnOp } from '../wire/txn-wire.js';
+import type { Caller, CallOptions } from '../calls/caller.ts';
+import { timeLeft } from '../calls/waiting.ts';
+import { assertNotLost } from '../core/outage-options.ts';
+import { isQuorateError } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Request } from '../wire/request.ts';
+import type { DecodedTxn, Guard, TxnOp } from '../wire/txn-wire.ts';
 
 /** The effect of a transaction on a lock. `split`: the writes succeeded, and a separate release request must follow. */
 export type ReleaseOutcome = 'released' | 'split' | 'notReleased' | 'unknown';

@@ -1,8 +1,8 @@
 /** Converts between stored bytes and values that a schema has validated, for keyspaces and recipes. */
-import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import type { Bytes } from '../wire/bytes.js';
-import { JsonLoss, stringifyForSchema, stringifyPlain } from './json-loss.js';
-import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.ts';
+import type { Bytes } from '../wire/bytes.ts';
+import { JsonLoss, stringifyForSchema, stringifyPlain } from './json-loss.ts';
+import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.ts';
 
 /** Serializes typed values. */
 export interface Codec {

@@ -1,20 +1,20 @@
-import type { Revision } from '../core/ids.js';
-import { checkInteger } from '../core/numbers.js';
-import type { NamesOf } from '../core/option-names.js';
-import type { PlainOptions } from '../core/plain-options.js';
-import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
-import type { WatchFeed } from '../calls/stream/watch-feed.js';
-import { orAborted } from '../calls/waiting.js';
-import type { WatchStart } from '../calls/watch-starts.js';
-import { onAbort } from '../lib/on-abort.js';
-import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
-import type { KeyValue } from '../wire/key-value.js';
-import type { RangeResult } from '../wire/kv-responses.js';
-import type { Consistency } from '../wire/request.js';
-import type { WatchEvent, WatchSpec } from '../wire/watch-wire.js';
-import { closableIterator } from './closable-iterator.js';
-import { traceWatch, type WatchTrace } from './tracing.js';
-import type { ListOptions } from './kv.js';
+import type { Revision } from '../core/ids.ts';
+import { checkInteger } from '../core/numbers.ts';
+import type { NamesOf } from '../core/option-names.ts';
+import type { PlainOptions } from '../core/plain-options.ts';
+import { invalidArgument, isQuorateError } from '../core/quorate-error.ts';
+import type { WatchFeed } from '../calls/stream/watch-feed.ts';
+import { orAborted } from '../calls/waiting.ts';
+import type { WatchStart } from '../calls/watch-starts.ts';
+import { onAbort } from '../lib/on-abort.ts';
+import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.ts';
+import type { KeyValue } from '../wire/key-value.ts';
+import type { RangeResult } from '../wire/kv-responses.ts';
+import type { Consistency } from '../wire/request.ts';
+import type { WatchEvent, WatchSpec } from '../wire/watch-wire.ts';
+import { closableIterator } from './closable-iterator.ts';
+import { traceWatch, type WatchTrace } from './tracing.ts';
+import type { ListOptions } from './kv.ts';
 
 /** Options of `client.watch`. */
 export interface WatchOptions extends PlainOptions {

@@ -1,6 +1,6 @@
-import type { CallOptions } from '../calls/caller.js';
-import { checkMethod } from '../core/argument-types.js';
-import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
+import type { CallOptions } from '../calls/caller.ts';
+import { checkMethod } from '../core/argument-types.ts';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.ts';
 
 /** Each owner has this internal method, so that the function also accepts owners from another copy of this package. */
 interface Waitable {

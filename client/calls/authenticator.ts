@@ -1,16 +1,16 @@
 /** Obtains an auth token with a user name and password, and replaces the token when a member rejects it. */
-import { HEARTBEAT_MS } from '#common/heartbeats.js';
-import { PATIENCE_MS } from '../core/connection-policy.js';
-import { QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import { AUTHENTICATE, decodeToken, encodeLogin } from '../wire/auth-wire.js';
-import { MalformedMessage } from '../wire/byte-reader.js';
-import type { Connection, Metadata } from '../transport/transport.js';
-import { classifyStatus, type Fault } from './call-faults.js';
-import type { Candidates, CredentialSource, Credentials } from './credentials.js';
-import type { ConnectionManager } from './failover/connection-manager.js';
-import type { ManagedConnection } from './failover/managed-connection.js';
-import { PatientTimer } from './failover/patient-timer.js';
+import { HEARTBEAT_MS } from '../../common/heartbeats.ts';
+import { PATIENCE_MS } from '../core/connection-policy.ts';
+import { QuorateError } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import { AUTHENTICATE, decodeToken, encodeLogin } from '../wire/auth-wire.ts';
+import { MalformedMessage } from '../wire/byte-reader.ts';
+import type { Connection, Metadata } from '../transport/transport.ts';
+import { classifyStatus, type Fault } from './call-faults.ts';
+import type { Candidates, CredentialSource, Credentials } from './credentials.ts';
+import type { ConnectionManager } from './failover/connection-manager.ts';
+import type { ManagedConnection } from './failover/managed-connection.ts';
+import { PatientTimer } from './failover/patient-timer.ts';
 
 const ATTEMPT_MS = 3_000;
 const ATTEMPTS_MAX = 6;

@@ -2,11 +2,11 @@
  * Classifies a failed call: its error code, whether it may have taken effect, and whether a retry may succeed. Quorate
  * members send the code in a trailer. For etcd members, the code is looked up by the exact error text.
  */
-import { type ErrorCode, errorCodes, knownCode } from '../core/error-code.js';
-import { type AttemptEnd, NOTHING_SENT, outcomeAfter } from '../core/outcome.js';
-import { type ErrorFacts, QuorateError } from '../core/quorate-error.js';
-import type { Refusal } from '../core/session-ledger.js';
-import type { CallStatus, StatusName } from '../transport/transport.js';
+import { type ErrorCode, errorCodes, knownCode } from '../core/error-code.ts';
+import { type AttemptEnd, NOTHING_SENT, outcomeAfter } from '../core/outcome.ts';
+import { type ErrorFacts, QuorateError } from '../core/quorate-error.ts';
+import type { Refusal } from '../core/session-ledger.ts';
+import type { CallStatus, StatusName } from '../transport/transport.ts';
 
 export interface Fault {
   readonly code: ErrorCode;

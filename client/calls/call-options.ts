@@ -1,4 +1,4 @@
-import type { PlainOptions } from '../core/plain-options.js';
+import type { PlainOptions } from '../core/plain-options.ts';
 
 /** Options that every request accepts. */
 export interface CallOptions extends PlainOptions {

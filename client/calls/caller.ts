@@ -1,12 +1,12 @@
-import type { LoadControl } from '../core/load-control.js';
-import type { MemberRotation } from '../core/member-rotation.js';
-import type { Clock } from '../lib/clock.js';
-import type { Random } from '../lib/random.js';
-import type { Connection } from '../transport/transport.js';
-import type { CallOptions } from './call-options.js';
-import type { History } from './history.js';
-import type { Request } from '../wire/request.js';
-import type { Tokens } from './authenticator.js';
+import type { LoadControl } from '../core/load-control.ts';
+import type { MemberRotation } from '../core/member-rotation.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Random } from '../lib/random.ts';
+import type { Connection } from '../transport/transport.ts';
+import type { CallOptions } from './call-options.ts';
+import type { History } from './history.ts';
+import type { Request } from '../wire/request.ts';
+import type { Tokens } from './authenticator.ts';
 
 export type { CallOptions };
 

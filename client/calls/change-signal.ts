@@ -1,6 +1,6 @@
 /** Wakes a single waiting loop on a change. A counter ensures that a change just before the wait is not missed. */
-import type { Clock } from '../lib/clock.js';
-import { onAbort } from '../lib/on-abort.js';
+import type { Clock } from '../lib/clock.ts';
+import { onAbort } from '../lib/on-abort.ts';
 
 export class ChangeSignal {
   readonly #clock: Clock;

@@ -1,13 +1,13 @@
 /** Assembles the connections, the login and the cluster guard, for a client and for its renewer thread. */
-import { MemberRotation } from '../core/member-rotation.js';
-import type { Connection } from '../transport/transport.js';
-import { Authenticator, certificateOnly, noTokens } from './authenticator.js';
-import type { CallerOptions } from './caller.js';
-import type { CredentialSource } from './credentials.js';
-import { ConnectionManager, type ConnectionManagerOptions } from './failover/connection-manager.js';
-import { ClusterGuard, type ClusterGuardDeps } from './guard/cluster-guard.js';
-import { GuardedConnection } from './guard/guarded-connection.js';
-import { probe } from './guard/probe.js';
+import { MemberRotation } from '../core/member-rotation.ts';
+import type { Connection } from '../transport/transport.ts';
+import { Authenticator, certificateOnly, noTokens } from './authenticator.ts';
+import type { CallerOptions } from './caller.ts';
+import type { CredentialSource } from './credentials.ts';
+import { ConnectionManager, type ConnectionManagerOptions } from './failover/connection-manager.ts';
+import { ClusterGuard, type ClusterGuardDeps } from './guard/cluster-guard.ts';
+import { GuardedConnection } from './guard/guarded-connection.ts';
+import { probe } from './guard/probe.ts';
 
 type Options = Pick<ConnectionManagerOptions, 'transport' | 'clock' | 'random' | 'onStep'> &
   Pick<ClusterGuardDeps, 'endpoints' | 'logger' | 'isPassive'> & {

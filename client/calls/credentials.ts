@@ -1,7 +1,7 @@
 /** The client's user name and password, which may come from a file that changes while the client runs. */
-import { messageOf } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import { type Logger, warnEveryMinute } from '../lib/logger.js';
+import { messageOf } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import { type Logger, warnEveryMinute } from '../lib/logger.ts';
 
 /** The user name and password for a cluster that has authentication enabled. */
 export interface Credentials {

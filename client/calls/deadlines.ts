@@ -1,6 +1,6 @@
-import { DeadlineWheel, type WheelEntry } from '../core/deadline-wheel.js';
-import type { Clock } from '../lib/clock.js';
-import { PatientTimer } from './failover/patient-timer.js';
+import { DeadlineWheel, type WheelEntry } from '../core/deadline-wheel.ts';
+import type { Clock } from '../lib/clock.ts';
+import { PatientTimer } from './failover/patient-timer.ts';
 
 /** Enforces the deadlines of many calls with one timer. */
 export class Deadlines<Entry extends WheelEntry> {

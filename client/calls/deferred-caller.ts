@@ -1,13 +1,13 @@
 /** The Caller of `createClient`. It holds calls until the first connection is open, and then forwards them in order. */
-import { deadlineAfter } from '../core/numbers.js';
-import { QuorateError, unsupportedByEtcd } from '../core/quorate-error.js';
-import type { Timer } from '../lib/clock.js';
-import { onAbort } from '../lib/on-abort.js';
-import type { Request } from '../wire/request.js';
-import type { CallerOptions, CallOptions, ClientCaller, ClientState, Writes } from './caller.js';
-import type { ConnectionManager } from './failover/connection-manager.js';
-import { WAITING_MAX } from './pending-calls.js';
-import { canceled, waitAtMost } from './waiting.js';
+import { deadlineAfter } from '../core/numbers.ts';
+import { QuorateError, unsupportedByEtcd } from '../core/quorate-error.ts';
+import type { Timer } from '../lib/clock.ts';
+import { onAbort } from '../lib/on-abort.ts';
+import type { Request } from '../wire/request.ts';
+import type { CallerOptions, CallOptions, ClientCaller, ClientState, Writes } from './caller.ts';
+import type { ConnectionManager } from './failover/connection-manager.ts';
+import { WAITING_MAX } from './pending-calls.ts';
+import { canceled, waitAtMost } from './waiting.ts';
 
 type DeferredOptions = Pick<CallerOptions, 'clock' | 'timeoutMs' | 'rotation' | 'stats'> & {
   readonly connections: Pick<ConnectionManager, 'needBy'>;

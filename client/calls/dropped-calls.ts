@@ -2,14 +2,14 @@
  * Reports the calls that an overloaded client drops, and rejects each at its deadline. An earlier rejection would multiply
  * the load of an application that repeats a failed call at once.
  */
-import { WheelEntry } from '../core/deadline-wheel.js';
-import { QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import { type Logger, warnEveryMinute } from '../lib/logger.js';
-import { onAbort } from '../lib/on-abort.js';
-import type { CallerStats } from './caller.js';
-import { Deadlines } from './deadlines.js';
-import { canceled } from './waiting.js';
+import { WheelEntry } from '../core/deadline-wheel.ts';
+import { QuorateError } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import { type Logger, warnEveryMinute } from '../lib/logger.ts';
+import { onAbort } from '../lib/on-abort.ts';
+import type { CallerStats } from './caller.ts';
+import { Deadlines } from './deadlines.ts';
+import { canceled } from './waiting.ts';
 
 interface DroppedDeps {
   readonly clock: Clock;
@@ -27,9 +27,11 @@ interface Drop {
 
 class Entry extends WheelEntry {
   forget: (() => void) | undefined;
+  readonly drop: Drop;
 
-  constructor(readonly drop: Drop) {
+  constructor(drop: Drop) {
     super();
+    this.drop = drop;
   }
 }
 

@@ -2,18 +2,18 @@
  * Sends writes that have a `ttl`. Each key is attached to a lease that the client never renews or revokes. Keys with
  * close deadlines share a lease, but only if that lease is certain to outlast the TTL of each key.
  */
-import type { LeaseId } from '../core/ids.js';
-import { elapsedAtMost, type Moment, momentOf } from '../core/lease-deadline.js';
-import { type ErrorCode, errorCodes } from '../core/error-code.js';
-import { markAsKeyLease } from '../core/lock-loss.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
-import { BoundedMap } from '../lib/bounded-map.js';
-import type { Clock } from '../lib/clock.js';
-import type { Random } from '../lib/random.js';
-import { leaseGrant, leaseTimeToLive, randomLeaseId } from '../wire/lease-wire.js';
-import type { Request } from '../wire/request.js';
-import type { Caller, CallOptions } from './caller.js';
-import { timeLeft, withTimeout } from './waiting.js';
+import type { LeaseId } from '../core/ids.ts';
+import { elapsedAtMost, type Moment, momentOf } from '../core/lease-deadline.ts';
+import { type ErrorCode, errorCodes } from '../core/error-code.ts';
+import { markAsKeyLease } from '../core/lock-loss.ts';
+import { isQuorateError, QuorateError } from '../core/quorate-error.ts';
+import { BoundedMap } from '../lib/bounded-map.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Random } from '../lib/random.ts';
+import { leaseGrant, leaseTimeToLive, randomLeaseId } from '../wire/lease-wire.ts';
+import type { Request } from '../wire/request.ts';
+import type { Caller, CallOptions } from './caller.ts';
+import { timeLeft, withTimeout } from './waiting.ts';
 
 /** The longest `ttl` of a key: about 100 years. */
 export const TTL_MS_MAX = 3_000_000_000_000;

@@ -1,7 +1,7 @@
-import type { Revision } from '../core/ids.js';
-import type { Clock } from '../lib/clock.js';
-import type { Random } from '../lib/random.js';
-import { retryLoop } from './retry-loop.js';
+import type { Revision } from '../core/ids.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Random } from '../lib/random.ts';
+import { retryLoop } from './retry-loop.ts';
 
 /**
  * Reports that the cluster's revision history was replaced: the cluster was restored from a backup or rebuilt on empty

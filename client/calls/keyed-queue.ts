@@ -1,8 +1,8 @@
 /** Runs asynchronous tasks one at a time per name, in FIFO order. Tasks with different names run concurrently. */
-import { QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import type { CallOptions } from './caller.js';
-import { withTimeout } from './waiting.js';
+import { QuorateError } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { CallOptions } from './caller.ts';
+import { withTimeout } from './waiting.ts';
 
 export class KeyedQueue {
   readonly #clock: Clock;

@@ -1,20 +1,20 @@
 /** The state of one pending call. It settles the caller's promise exactly once. */
-import { type ErrorCode, errorCodes } from '../core/error-code.js';
-import { UINT32_MAX } from '../core/numbers.js';
-import type { Revision } from '../core/ids.js';
-import type { LoadKind } from '../core/load-control.js';
-import type { Outcome } from '../core/outcome.js';
-import { QuorateError } from '../core/quorate-error.js';
-import { LedgerEntry } from '../core/session-ledger.js';
-import { onAbort } from '../lib/on-abort.js';
+import { type ErrorCode, errorCodes } from '../core/error-code.ts';
+import { UINT32_MAX } from '../core/numbers.ts';
+import type { Revision } from '../core/ids.ts';
+import type { LoadKind } from '../core/load-control.ts';
+import type { Outcome } from '../core/outcome.ts';
+import { QuorateError } from '../core/quorate-error.ts';
+import { LedgerEntry } from '../core/session-ledger.ts';
+import { onAbort } from '../lib/on-abort.ts';
 import {
   framedLengthMax,
   type FramedRequest,
   linearizableFreshness,
   isSessionFreshness,
   requestFields,
-} from '../wire/client-frames.js';
-import type { CallTrace, Request } from '../wire/request.js';
+} from '../wire/client-frames.ts';
+import type { CallTrace, Request } from '../wire/request.ts';
 
 const EMPTY = Buffer.alloc(0);
 

@@ -1,14 +1,14 @@
 /** Tracks the calls of a Caller from admission until they settle. */
-import type { ErrorCode } from '../core/error-code.js';
-import { QuorateError } from '../core/quorate-error.js';
-import { MalformedMessage } from '../wire/byte-reader.js';
-import type { Request } from '../wire/request.js';
-import type { ResponseReader } from '../wire/response-reader.js';
-import type { CallerOptions } from './caller.js';
-import { Deadlines } from './deadlines.js';
-import type { PendingCall } from './pending-call.js';
-import { PendingWrites } from './pending-writes.js';
-import { canceled, waitAtMost } from './waiting.js';
+import type { ErrorCode } from '../core/error-code.ts';
+import { QuorateError } from '../core/quorate-error.ts';
+import { MalformedMessage } from '../wire/byte-reader.ts';
+import type { Request } from '../wire/request.ts';
+import type { ResponseReader } from '../wire/response-reader.ts';
+import type { CallerOptions } from './caller.ts';
+import { Deadlines } from './deadlines.ts';
+import type { PendingCall } from './pending-call.ts';
+import { PendingWrites } from './pending-writes.ts';
+import { canceled, waitAtMost } from './waiting.ts';
 
 /** The maximum number of pending calls per client. */
 export const WAITING_MAX = 65_536;

@@ -1,6 +1,6 @@
 /** Tracks a client's pending writes, and counts those that failed but were or may still be applied. */
-import type { Writes } from './caller.js';
-import type { PendingCall } from './pending-call.js';
+import type { Writes } from './caller.ts';
+import type { PendingCall } from './pending-call.ts';
 
 export class PendingWrites implements Writes {
   /** Maps each pending write to its position in the order of submission. */

@@ -1,8 +1,8 @@
 /** Warns about requests and streams that a member refuses for a limit, because the client retries them in the background. */
-import type { Clock } from '../lib/clock.js';
-import { type Logger, warnEveryMinute } from '../lib/logger.js';
-import { classifyStatus } from './call-faults.js';
-import type { LinkEnd } from './failover/link-end.js';
+import type { Clock } from '../lib/clock.ts';
+import { type Logger, warnEveryMinute } from '../lib/logger.ts';
+import { classifyStatus } from './call-faults.ts';
+import type { LinkEnd } from './failover/link-end.ts';
 
 interface WarningDeps {
   readonly clock: Clock;

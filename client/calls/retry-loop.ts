@@ -1,11 +1,11 @@
 /** The client's loop for retrying an asynchronous operation. */
-import { backoffMs } from '../core/backoff.js';
-import { deadlineAfter } from '../core/numbers.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import type { Random } from '../lib/random.js';
-import type { CallOptions } from './call-options.js';
-import { pause } from './waiting.js';
+import { backoffMs } from '../core/backoff.ts';
+import { deadlineAfter } from '../core/numbers.ts';
+import { isQuorateError, QuorateError } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Random } from '../lib/random.ts';
+import type { CallOptions } from './call-options.ts';
+import { pause } from './waiting.ts';
 
 /** `timeout` (default: none) and `signal` end the retries. Each attempt must honour them itself. */
 export interface RetryPolicy extends CallOptions {

@@ -4,11 +4,11 @@
  * call's promise gets V8's async stack trace, which leads to the line that awaits the call. A successful call pays only
  * for one more promise.
  */
-import { secondsHint } from '../core/durations.js';
-import { nextSerial, withOrigin } from '../core/error-origin.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import type { CallOptions } from './call-options.js';
+import { secondsHint } from '../core/durations.ts';
+import { nextSerial, withOrigin } from '../core/error-origin.ts';
+import { isQuorateError, QuorateError } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { CallOptions } from './call-options.ts';
 
 export interface FailureSource {
   readonly clock: Clock;

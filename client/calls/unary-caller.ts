@@ -2,20 +2,20 @@
  * Sends each request as a unary RPC, for servers without sessions, such as etcd. These servers do not deduplicate
  * requests, so a write is only retried if all its earlier attempts are known not to have been applied.
  */
-import { backoffDelayMs, backoffMs, type BackoffPolicy } from '../core/backoff.js';
-import type { ErrorCode } from '../core/error-code.js';
-import { outcomeAfter } from '../core/outcome.js';
-import { deadlineAfter } from '../core/numbers.js';
-import { LOGIN_CODES, QuorateError } from '../core/quorate-error.js';
-import { RetryBudget } from '../core/retry-budget.js';
-import type { Clock, Timer } from '../lib/clock.js';
-import type { CallStatus } from '../transport/transport.js';
-import { ResponseReader } from '../wire/response-reader.js';
-import type { Request, RequestKind } from '../wire/request.js';
-import { classifyStatus } from './call-faults.js';
-import type { Caller, CallerOptions, CallerStats, CallOptions, Writes } from './caller.js';
-import { PendingCall } from './pending-call.js';
-import { PendingCalls } from './pending-calls.js';
+import { backoffDelayMs, backoffMs, type BackoffPolicy } from '../core/backoff.ts';
+import type { ErrorCode } from '../core/error-code.ts';
+import { outcomeAfter } from '../core/outcome.ts';
+import { deadlineAfter } from '../core/numbers.ts';
+import { LOGIN_CODES, QuorateError } from '../core/quorate-error.ts';
+import { RetryBudget } from '../core/retry-budget.ts';
+import type { Clock, Timer } from '../lib/clock.ts';
+import type { CallStatus } from '../transport/transport.ts';
+import { ResponseReader } from '../wire/response-reader.ts';
+import type { Request, RequestKind } from '../wire/request.ts';
+import { classifyStatus } from './call-faults.ts';
+import type { Caller, CallerOptions, CallerStats, CallOptions, Writes } from './caller.ts';
+import { PendingCall } from './pending-call.ts';
+import { PendingCalls } from './pending-calls.ts';
 
 /** The gRPC method for each request kind, or undefined if the request needs a session. */
 const methods: Readonly<Record<RequestKind, string | undefined>> = {

@@ -1,12 +1,12 @@
 /** Helpers for waiting on a promise or a delay, with a timeout or an AbortSignal that ends the wait early. */
-import { backoffMs } from '../core/backoff.js';
-import { deadlineAfter } from '../core/numbers.js';
-import { QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import { onAbort } from '../lib/on-abort.js';
-import { onSettled } from '../lib/on-settled.js';
-import type { Random } from '../lib/random.js';
-import type { CallOptions } from './call-options.js';
+import { backoffMs } from '../core/backoff.ts';
+import { deadlineAfter } from '../core/numbers.ts';
+import { QuorateError } from '../core/quorate-error.ts';
+import type { Clock } from '../lib/clock.ts';
+import { onAbort } from '../lib/on-abort.ts';
+import { onSettled } from '../lib/on-settled.ts';
+import type { Random } from '../lib/random.ts';
+import type { CallOptions } from './call-options.ts';
 
 /**
  * Settles like `work`, but rejects with DEADLINE_EXCEEDED after `timeout`, or with CANCELED when `signal` is aborted.

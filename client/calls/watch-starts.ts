@@ -2,10 +2,10 @@
  * Finds the start revision of a watch that is created before it is iterated. The responses to the client's other
  * requests provide that revision, so no request is added or delayed.
  */
-import { isQuorateError } from '../core/quorate-error.js';
-import type { Request } from '../wire/request.js';
-import type { Caller, CallOptions, Writes } from './caller.js';
-import type { History } from './history.js';
+import { isQuorateError } from '../core/quorate-error.ts';
+import type { Request } from '../wire/request.ts';
+import type { Caller, CallOptions, Writes } from './caller.ts';
+import type { History } from './history.ts';
 
 /** Where a watch must start, to deliver the writes that follow a request that was sent after its creation. */
 export interface WatchStart {

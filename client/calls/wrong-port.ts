@@ -1,5 +1,5 @@
 /** Explains an endpoint that speaks gRPC, but has neither Quorate's nor etcd's client API. */
-import type { Connection } from '../transport/transport.js';
+import type { Connection } from '../transport/transport.ts';
 
 /** A method without side effects that the peer port of every release has. */
 const DESCRIBE_PATH = '/quorate.internal.Peer/Describe';

@@ -1,5 +1,5 @@
 /** Checks the types of arguments at run time. A message names only the type of the value, which may be a secret. */
-import { invalidArgument, type QuorateError } from './quorate-error.js';
+import { invalidArgument, type QuorateError } from './quorate-error.ts';
 
 /** Returns an INVALID_ARGUMENT error that states the broken `rule`. */
 export function wrongType(rule: string, value: unknown): QuorateError {

@@ -1,5 +1,5 @@
 /** Exponential backoff. `backoffDelayMs` computes every delay that grows with the number of failures. */
-import type { Random } from '../lib/random.js';
+import type { Random } from '../lib/random.ts';
 
 export interface BackoffPolicy {
   /** The delay after the first failure, before jitter. */

@@ -1,5 +1,5 @@
 /** The life of one callback of the application, as a state machine. `supervise` reports the events and performs the effects. */
-import type { WorkKind } from './work-fate.js';
+import type { WorkKind } from './work-fate.ts';
 
 /** The differences between the recipes. With `leave`, the recipe continues although its callback still runs. */
 export interface Policy {

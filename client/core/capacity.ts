@@ -1,5 +1,5 @@
 /** Limits the listeners, iterators and waiting calls of a client, so that a leak fails before it fills the heap. */
-import { QuorateError } from './quorate-error.js';
+import { QuorateError } from './quorate-error.ts';
 
 /** The most listeners, iterators or waiting calls of one kind on one object. */
 export const SUBSCRIBERS_MAX = 65_536;

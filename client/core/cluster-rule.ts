@@ -1,5 +1,5 @@
 /** The rule that keeps a client with its cluster. */
-import { successionOf } from '#common/cluster-lineage.js';
+import { successionOf } from '../../common/cluster-lineage.ts';
 
 /** The response of the member at `address` to a probe. */
 export interface Sighting {

@@ -5,12 +5,12 @@
  * The usual delays rest on guesses about why a connection is silent. One invariant limits the cost of a wrong guess:
  * before the deadline of a lease, a call or `connect`, the client tries a fresh connection (`#deadline`).
  */
-import { HEARTBEAT_MS } from '#common/heartbeats.js';
-import type { Random } from '../lib/random.js';
-import { reconnectPauseMs, shortened } from './backoff.js';
-import type { DialReason, ReuseReason } from './connection-trace.js';
-import { CallDeadlines } from './dial-deadlines.js';
-import type { MemberRotation } from './member-rotation.js';
+import { HEARTBEAT_MS } from '../../common/heartbeats.ts';
+import type { Random } from '../lib/random.ts';
+import { reconnectPauseMs, shortened } from './backoff.ts';
+import type { DialReason, ReuseReason } from './connection-trace.ts';
+import { CallDeadlines } from './dial-deadlines.ts';
+import type { MemberRotation } from './member-rotation.ts';
 
 /** The wait for a member that may only be slow. After the loss of a member, streams wait one heartbeat interval. */
 export const PATIENCE_MS = 1_000;

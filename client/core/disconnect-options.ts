@@ -1,7 +1,7 @@
 /** The option `releaseOnDisconnect`, which leases, locks and workers share. */
-import { checkInteger, invalid } from './numbers.js';
-import { checkOptions } from './option-names.js';
-import type { PlainOptions } from './plain-options.js';
+import { checkInteger, invalid } from './numbers.ts';
+import { checkOptions } from './option-names.ts';
+import type { PlainOptions } from './plain-options.ts';
 
 /** The option that ends a lease soon after its process has died. */
 export interface DisconnectOptions extends PlainOptions {

@@ -1,6 +1,6 @@
 /** Rules for durations. All durations of the SDK are in milliseconds. */
-import { invalid } from './numbers.js';
-import { invalidArgument } from './quorate-error.js';
+import { invalid } from './numbers.ts';
+import { invalidArgument } from './quorate-error.ts';
 
 /** The cluster counts TTLs in whole seconds. */
 export const TTL_MS_MIN = 1_000;

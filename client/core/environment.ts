@@ -12,9 +12,9 @@ import {
   splitLogin,
   type TlsChoice,
   VARIABLES,
-} from '#common/connection-settings.js';
-import { parseEndpoints } from '#common/endpoints.js';
-import { invalidArgument } from './quorate-error.js';
+} from '../../common/connection-settings.ts';
+import { parseEndpoints } from '../../common/endpoints.ts';
+import { invalidArgument } from './quorate-error.ts';
 
 interface FileLogin {
   readonly user: string;

@@ -2,7 +2,7 @@
  * Lists every error code of the client. `npm run docs:reference` generates docs/reference/errors.md from this table. A
  * code never changes its meaning and is never reused.
  */
-import type { Outcome } from './outcome.js';
+import type { Outcome } from './outcome.ts';
 
 export interface CodeFacts {
   /** The outcome of a write attempt that fails with this code, unless the server reports another. */

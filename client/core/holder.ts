@@ -1,7 +1,7 @@
 /** Gives the fencing helpers, which receive only a grant, access to the client that holds it. */
-import { type Clock, systemClock } from '../lib/clock.js';
-import { type Logger, createWarningLogger } from '../lib/logger.js';
-import { propertyOf } from './quorate-error.js';
+import { type Clock, systemClock } from '../lib/clock.ts';
+import { type Logger, createWarningLogger } from '../lib/logger.ts';
+import { propertyOf } from './quorate-error.ts';
 
 /** The maximum length of a fence name, short enough for every supported database to index it in full. */
 export const FENCE_NAME_BYTES_MAX = 255;

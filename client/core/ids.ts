@@ -1,6 +1,6 @@
 /** Branded types, so that the compiler rejects a plain number or string as a revision or lease ID. */
-import { formatId } from '#common/format.js';
-import { invalid } from './numbers.js';
+import { formatId } from '../../common/format.ts';
+import { invalid } from './numbers.ts';
 
 declare const revisionBrand: unique symbol;
 declare const leaseIdBrand: unique symbol;

@@ -6,7 +6,7 @@
  * The leader starts the grace period when all streams of its newest renewal have broken. Any renewal since the last
  * acknowledged one may be that renewal, so the client tracks them all.
  */
-import { PAIR_MARK, WITNESS_MARK } from '#common/binding-epoch.js';
+import { PAIR_MARK, WITNESS_MARK } from '../../common/binding-epoch.ts';
 
 /** `unsupported`: the cluster has renewed the lease, but will ignore a disconnect. `pending`: another renewal is needed. */
 export type BindingState = 'pending' | 'bound' | 'unsupported';

@@ -8,8 +8,8 @@
  * With both `releaseOnDisconnect` and `outageGrace`, a close that the client does not see can end the lease sooner. A
  * renewal then confirms the lease only for the shortest time from a disconnect to that end, and the outage grace follows.
  */
-import { WITNESS_DELAY_MS } from '#common/binding-epoch.js';
-import type { Clock } from '../lib/clock.js';
+import { WITNESS_DELAY_MS } from '../../common/binding-epoch.ts';
+import type { Clock } from '../lib/clock.ts';
 
 /** How much faster the server's clock may run than the client's: 1 %, far more than real hardware drifts. */
 export const CLOCK_DRIFT = 0.01;

@@ -1,7 +1,7 @@
 /** The options of a lease, parsed once. */
-import { type DisconnectOptions, reconnectMsOf } from './disconnect-options.js';
-import { checkTtl } from './durations.js';
-import { outageGraceOf, type OutageOptions } from './outage-options.js';
+import { type DisconnectOptions, reconnectMsOf } from './disconnect-options.ts';
+import { checkTtl } from './durations.ts';
+import { outageGraceOf, type OutageOptions } from './outage-options.ts';
 
 export interface LeaseTerms {
   readonly ttl: number;

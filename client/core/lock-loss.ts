@@ -1,7 +1,7 @@
 /** Recognizes the errors that report a lost lock. */
-import type { ErrorCode } from './error-code.js';
-import { isQuorateError, propertyOf, QuorateError } from './quorate-error.js';
-import { isStaleClaim } from './sql-state.js';
+import type { ErrorCode } from './error-code.ts';
+import { isQuorateError, propertyOf, QuorateError } from './quorate-error.ts';
+import { isStaleClaim } from './sql-state.ts';
 
 const LOSS_CODES: ReadonlySet<ErrorCode> = new Set([
   'GRANT_LOST',

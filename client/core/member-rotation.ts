@@ -2,8 +2,8 @@
  * Chooses the member for the next unary call: the leader if it is known, otherwise round-robin on failure. Records why
  * each member failed, for the error message when no member responds.
  */
-import { assert } from '#common/assert.js';
-import type { Random } from '../lib/random.js';
+import { assert } from '../../common/assert.ts';
+import type { Random } from '../lib/random.ts';
 
 export class MemberRotation {
   readonly configured: readonly string[];

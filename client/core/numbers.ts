@@ -1,5 +1,5 @@
 /** Validates numeric arguments at run time. Each check throws INVALID_ARGUMENT and names the value. */
-import { type ErrorFacts, invalidArgument, type QuorateError } from './quorate-error.js';
+import { type ErrorFacts, invalidArgument, type QuorateError } from './quorate-error.ts';
 
 export const UINT32_MAX = 2 ** 32 - 1;
 export const INT32_MIN = -(2 ** 31);

@@ -1,10 +1,10 @@
 /** Checks the options of every public method at run time. TypeScript only catches mistakes in object literals. */
-import { type Logger, warnOnce } from '../lib/logger.js';
-import { hasMethod, isRecord, wrongType } from './argument-types.js';
-import { invalid } from './numbers.js';
-import { OPTION_TYPES, type OptionName } from './option-types.js';
-import type { PlainOptions } from './plain-options.js';
-import { invalidArgument, type QuorateError } from './quorate-error.js';
+import { type Logger, warnOnce } from '../lib/logger.ts';
+import { hasMethod, isRecord, wrongType } from './argument-types.ts';
+import { invalid } from './numbers.ts';
+import { OPTION_TYPES, type OptionName } from './option-types.ts';
+import type { PlainOptions } from './plain-options.ts';
+import { invalidArgument, type QuorateError } from './quorate-error.ts';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
 export type NamesOf<Options> = { readonly [Name in Exclude<keyof Options, keyof PlainOptions>]: true };

@@ -1,5 +1,5 @@
 /** The type of each option of the SDK. An option has the same type in every method that takes it. */
-import { hasMethod } from './argument-types.js';
+import { hasMethod } from './argument-types.ts';
 
 interface OptionType {
   /** Completes the sentence "The option must be". */

@@ -1,7 +1,7 @@
 /** The option `outageGrace`, which leases, locks and workers share. */
-import { nextSerial, withOrigin } from './error-origin.js';
-import { checkInteger } from './numbers.js';
-import { QuorateError } from './quorate-error.js';
+import { nextSerial, withOrigin } from './error-origin.ts';
+import { checkInteger } from './numbers.ts';
+import { QuorateError } from './quorate-error.ts';
 
 /** The option that lets fenced work continue while the cluster is unreachable. */
 export interface OutageOptions {

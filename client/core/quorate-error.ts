@@ -1,7 +1,7 @@
-import { type ErrorCode, errorCodes } from './error-code.js';
-import { nextSerial, withOrigin } from './error-origin.js';
-import type { Outcome } from './outcome.js';
-import { shareAcrossCopies } from './shared-class.js';
+import { type ErrorCode, errorCodes } from './error-code.ts';
+import { nextSerial, withOrigin } from './error-origin.ts';
+import type { Outcome } from './outcome.ts';
+import { shareAcrossCopies } from './shared-class.ts';
 
 /** Optional properties for the {@link QuorateError} constructor. */
 export interface ErrorFacts {

@@ -1,5 +1,5 @@
-import type { Clock } from '../lib/clock.js';
-import { nextSerial } from './error-origin.js';
+import type { Clock } from '../lib/clock.ts';
+import { nextSerial } from './error-origin.ts';
 
 /** Records the renewal gaps of a lease, which are periods of over half a TTL without a renewal. */
 export class RenewalGaps {

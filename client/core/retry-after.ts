@@ -1,7 +1,7 @@
-import { withCauses } from './lock-loss.js';
-import { invalid } from './numbers.js';
-import { messageOf } from './quorate-error.js';
-import { shareAcrossCopies } from './shared-class.js';
+import { withCauses } from './lock-loss.ts';
+import { invalid } from './numbers.ts';
+import { messageOf } from './quorate-error.ts';
+import { shareAcrossCopies } from './shared-class.ts';
 
 /** The longest finite wait, a year. A larger number is probably a point in time. */
 const RETRY_AFTER_MS_MAX = 365 * 86_400_000;

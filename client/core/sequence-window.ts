@@ -7,7 +7,7 @@
  * applied, 3 a hole, 4 open and 5 applied, `settled` is 3. The server skips the hole once it receives that `settled`
  * value.
  */
-import { assert } from '#common/assert.js';
+import { assert } from '../../common/assert.ts';
 
 const OPEN = 0;
 const APPLIED = 1;

@@ -8,12 +8,12 @@
  * States of a request: fresh -> inFlight -> over. After a retryable failure or a broken stream, it goes from inFlight
  * to again, and is resent in sequence order.
  */
-import type { Random } from '../lib/random.js';
-import { Queue } from '../lib/queue.js';
-import { backoffMs } from './backoff.js';
-import { WheelEntry } from './deadline-wheel.js';
-import { NOTHING_SENT, type Outcome, outcomeAfter } from './outcome.js';
-import { SequenceWindow } from './sequence-window.js';
+import type { Random } from '../lib/random.ts';
+import { Queue } from '../lib/queue.ts';
+import { backoffMs } from './backoff.ts';
+import { WheelEntry } from './deadline-wheel.ts';
+import { NOTHING_SENT, type Outcome, outcomeAfter } from './outcome.ts';
+import { SequenceWindow } from './sequence-window.ts';
 
 /** Canceled requests stay in the send queues until this many have accumulated, and are then removed in one pass. */
 const ABANDONED_MAX = 1_024;

@@ -1,5 +1,5 @@
 /** Reads the SQLSTATE from the errors of database drivers and ORMs. */
-import { propertyOf } from './quorate-error.js';
+import { propertyOf } from './quorate-error.ts';
 
 /** Returns an error's SQLSTATE, or '' if it has no code. `mysql2` stores it in `sqlState`, and `pg` in `code`. */
 export function sqlStateOf(error: unknown): string {

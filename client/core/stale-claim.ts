@@ -1,9 +1,9 @@
 /** Reports a fence that has rejected the token of a rightful holder. The error alone looks like a lost lock. */
-import type { Clock } from '../lib/clock.js';
-import { isDueThisMinute, type Logger } from '../lib/logger.js';
-import { withCauses } from './lock-loss.js';
-import { isQuorateError, messageOf } from './quorate-error.js';
-import { isStaleClaim } from './sql-state.js';
+import type { Clock } from '../lib/clock.ts';
+import { isDueThisMinute, type Logger } from '../lib/logger.ts';
+import { withCauses } from './lock-loss.ts';
+import { isQuorateError, messageOf } from './quorate-error.ts';
+import { isStaleClaim } from './sql-state.ts';
 
 /** A claim that a fence has rejected. */
 export interface StaleClaim {

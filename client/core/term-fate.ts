@@ -1,5 +1,5 @@
 /** Decides how `lead` continues when the callback of a term has ended. `Election` finds the facts and performs the effects. */
-import type { ErrorFate } from './work-fate.js';
+import type { ErrorFate } from './work-fate.ts';
 
 /** The facts at the end of the callback. */
 export interface EndedTerm {

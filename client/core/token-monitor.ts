@@ -1,5 +1,5 @@
 /** Logs an error when a client's fencing tokens go back, because the cluster has lost data. */
-import type { Logger } from '../lib/logger.js';
+import type { Logger } from '../lib/logger.ts';
 
 export class TokenMonitor {
   readonly #logger: Pick<Logger, 'error'>;

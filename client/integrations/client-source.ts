@@ -1,12 +1,12 @@
 /** How the framework integrations get their client: they connect, or they use a client of the application. */
-import { CONNECT_OPTIONS, type ConnectOptions, type WithPasswordFile } from '../api/connect-options.js';
-import type { Client } from '../client.js';
-import { connect, type InProcessServer } from '../connect.js';
-import { invalid } from '../core/numbers.js';
-import { createClient } from '../create-client.js';
-import type { NamesOf } from '../core/option-names.js';
-import { invalidArgument } from '../core/quorate-error.js';
-import type { Logger } from '../lib/logger.js';
+import { CONNECT_OPTIONS, type ConnectOptions, type WithPasswordFile } from '../api/connect-options.ts';
+import type { Client } from '../client.ts';
+import { connect, type InProcessServer } from '../connect.ts';
+import { invalid } from '../core/numbers.ts';
+import { createClient } from '../create-client.ts';
+import type { NamesOf } from '../core/option-names.ts';
+import { invalidArgument } from '../core/quorate-error.ts';
+import type { Logger } from '../lib/logger.ts';
 
 /** The options of `connect`, with its target as `endpoints`. `logger` defaults to the framework's logger. */
 export interface ClientSource extends ConnectOptions {

@@ -1,6 +1,6 @@
-import type { Client } from '../client.js';
-import { isQuorateError, type QuorateError } from '../core/quorate-error.js';
-import type { RateDecision, RateLimiter } from '../recipes/data/rate-limiter.js';
+import type { Client } from '../client.ts';
+import { isQuorateError, type QuorateError } from '../core/quorate-error.ts';
+import type { RateDecision, RateLimiter } from '../recipes/data/rate-limiter.ts';
 
 /** The client has no event for every return to `connected`, so its state is polled during an outage. */
 const POLL_MS = 100;

@@ -1,4 +1,4 @@
-import { UNIX_PREFIX } from '#common/endpoints.js';
+import { UNIX_PREFIX } from '../../common/endpoints.ts';
 
 /** Returns the socket file of a parsed address, or undefined for `host:port`. */
 export function socketPathOf(address: string): string | undefined {

@@ -1,5 +1,5 @@
 /** Lets `quorate/testing` observe the application's callbacks whose errors the SDK catches. */
-import type { Logger } from './logger.js';
+import type { Logger } from './logger.ts';
 
 /** One call of a callback, such as `{ owner: 'the queue "mail"', item: 'job "17"' }`. */
 export interface CallbackRun {

@@ -1,6 +1,6 @@
-import { type Clock, systemTime } from '#common/clock.js';
+import { type Clock, systemTime } from '../../common/clock.ts';
 
-export type { Clock, Timer } from '#common/clock.js';
+export type { Clock, Timer } from '../../common/clock.ts';
 
 /** Captured at import, so that fake timers that an application's tests install later cannot make the client hang. */
 const { queueMicrotask } = globalThis;

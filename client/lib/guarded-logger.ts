@@ -1,5 +1,5 @@
-import { callbackObservers } from './callback-observer.js';
-import type { Logger } from './logger.js';
+import { callbackObservers } from './callback-observer.ts';
+import type { Logger } from './logger.ts';
 
 /** Clients that share a logger share its guard, because `warnOnce` counts per logger. */
 const guards = new WeakMap<Logger, Logger>();

@@ -6,15 +6,15 @@
 import type { Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
 import { type ChannelOptions, Client, connectivityState, status, type StatusObject } from '@grpc/grpc-js';
-import { abortableTarget } from '#common/platform/abortable-target.js';
-import { Dialer } from '#common/platform/dialer.js';
-import { authorityOf, socketPathOf } from '../lib/address.js';
-import type { Clock, Timer } from '../lib/clock.js';
-import { isDialFailure } from './connect-failure.js';
-import { callStatus } from './grpc-status.js';
-import { openTunnel } from './proxy-tunnel.js';
-import type { TlsMaterial } from './tls-credentials.js';
-import type { CallStatus, Connection } from './transport.js';
+import { abortableTarget } from '../../common/platform/abortable-target.ts';
+import { Dialer } from '../../common/platform/dialer.ts';
+import { authorityOf, socketPathOf } from '../lib/address.ts';
+import type { Clock, Timer } from '../lib/clock.ts';
+import { isDialFailure } from './connect-failure.ts';
+import { callStatus } from './grpc-status.ts';
+import { openTunnel } from './proxy-tunnel.ts';
+import type { TlsMaterial } from './tls-credentials.ts';
+import type { CallStatus, Connection } from './transport.ts';
 
 /**
  * The timeout for DNS resolution, and for the TLS and HTTP/2 handshakes. A new attempt would not speed up either: the

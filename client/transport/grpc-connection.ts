@@ -8,8 +8,8 @@ import {
   Metadata as GrpcMetadata,
   type StatusObject,
 } from '@grpc/grpc-js';
-import { type ChannelSettings, DIAL_TIMEOUT_MS, GrpcChannel } from './grpc-channel.js';
-import type { CallStatus, Connection, Metadata, Stream, StreamHandler, UnaryDone, UnaryOptions } from './transport.js';
+import { type ChannelSettings, DIAL_TIMEOUT_MS, GrpcChannel } from './grpc-channel.ts';
+import type { CallStatus, Connection, Metadata, Stream, StreamHandler, UnaryDone, UnaryOptions } from './transport.ts';
 
 const identity = (bytes: Uint8Array): Buffer =>
   Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);

@@ -1,7 +1,7 @@
 /** Converts grpc-js statuses to the CallStatus type of the Transport interface. */
 import { type Metadata as GrpcMetadata, type StatusObject, status } from '@grpc/grpc-js';
-import { plainText } from './connect-failure.js';
-import type { CallStatus, StatusName } from './transport.js';
+import { plainText } from './connect-failure.ts';
+import type { CallStatus, StatusName } from './transport.ts';
 
 /** Converts a status and its Quorate trailers. Pass false for `wasSent` only if the request was certainly not sent. */
 export function callStatus({ code, details, metadata }: StatusObject, wasSent: boolean): CallStatus {

@@ -1,11 +1,11 @@
 import type { ChannelOptions } from '@grpc/grpc-js';
-import { authorityOf, socketPathOf } from '../lib/address.js';
-import { systemClock } from '../lib/clock.js';
-import { type Logger, silentLogger } from '../lib/logger.js';
-import { QUEUE_TIMEOUT_MS } from './grpc-channel.js';
-import { GrpcConnection } from './grpc-connection.js';
-import { TlsMaterial, type TlsOptions } from './tls-credentials.js';
-import type { Connection, Transport } from './transport.js';
+import { authorityOf, socketPathOf } from '../lib/address.ts';
+import { systemClock } from '../lib/clock.ts';
+import { type Logger, silentLogger } from '../lib/logger.ts';
+import { QUEUE_TIMEOUT_MS } from './grpc-channel.ts';
+import { GrpcConnection } from './grpc-connection.ts';
+import { TlsMaterial, type TlsOptions } from './tls-credentials.ts';
+import type { Connection, Transport } from './transport.ts';
 
 /**
  * Overrides of the grpc-js defaults:

@@ -8,7 +8,7 @@ import type {
   Transport,
   UnaryDone,
   UnaryOptions,
-} from './transport.js';
+} from './transport.ts';
 
 /** The in-process transport of an embedded member. It accepts the same calls as a gRPC connection. */
 export type InProcessMember = Pick<Connection, 'unary' | 'stream'>;

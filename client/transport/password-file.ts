@@ -1,5 +1,5 @@
 import { readFileSync, statSync } from 'node:fs';
-import { decodeSavedSecret } from '#common/saved-text.js';
+import { decodeSavedSecret } from '../../common/saved-text.ts';
 
 const PASSWORD_FILE_BYTES_MAX = 65_536;
 

@@ -2,11 +2,11 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { readCertificates, readPrivateKey } from '#common/platform/pem.js';
-import { identityProblem } from '#common/platform/server-identity.js';
-import { handshake } from '#common/platform/dialer.js';
-import { BoundedMap } from '../lib/bounded-map.js';
-import type { Logger } from '../lib/logger.js';
+import { readCertificates, readPrivateKey } from '../../common/platform/pem.ts';
+import { identityProblem } from '../../common/platform/server-identity.ts';
+import { handshake } from '../../common/platform/dialer.ts';
+import { BoundedMap } from '../lib/bounded-map.ts';
+import type { Logger } from '../lib/logger.ts';
 
 /** The client's TLS settings. Give each certificate or key either as PEM content or as a file path. */
 export interface TlsOptions {

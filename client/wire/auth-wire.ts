@@ -1,7 +1,7 @@
 /** Encodes and decodes the messages of the Authenticate RPC. */
-import { AuthenticateRequest, AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
-import type { Login } from '#common/connection-settings.js';
-import { decoded } from './generated-message.js';
+import { AuthenticateRequest, AuthenticateResponse } from '../../proto/gen/etcd/auth.ts';
+import type { Login } from '../../common/connection-settings.ts';
+import { decoded } from './generated-message.ts';
 
 export const AUTHENTICATE = '/etcdserverpb.Auth/Authenticate';
 

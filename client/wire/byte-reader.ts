@@ -1,5 +1,5 @@
-import { DELIMITED, FIXED64, VARINT } from './byte-writer.js';
-import { copyOf } from './bytes.js';
+import { DELIMITED, FIXED64, VARINT } from './byte-writer.ts';
+import { copyOf } from './bytes.ts';
 
 /** Thrown when received bytes are not a valid protobuf message, or not the expected one. */
 export class MalformedMessage extends Error {

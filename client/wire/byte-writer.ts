@@ -2,7 +2,7 @@
  * A hand-written protobuf encoder for frequent requests. It writes many messages into one shared buffer (a slab), which
  * avoids an allocation and a copy per request.
  */
-import type { Bytes } from './bytes.js';
+import type { Bytes } from './bytes.ts';
 
 const SLAB_BYTES = 64 * 1024;
 const VARINT_BYTES_MAX = 10;

@@ -2,10 +2,10 @@
  * Encodes the frames that a client sends on a session stream (proto/quorate/v1/session.proto). Request frames are
  * encoded by hand for speed, and the other frames by the generated code.
  */
-import { ClientFrame } from '@quorate/proto/quorate/v1/session.js';
-import { varintLength } from './byte-writer.js';
-import type { Request, RequestKind, RequestVariant } from './request.js';
-import { bufferFrom } from './bytes.js';
+import { ClientFrame } from '../../proto/gen/quorate/v1/session.ts';
+import { varintLength } from './byte-writer.ts';
+import type { Request, RequestKind, RequestVariant } from './request.ts';
+import { bufferFrom } from './bytes.ts';
 
 const PROTOCOL_VERSION = 1;
 /** The field number of `Request.traceparent`. */

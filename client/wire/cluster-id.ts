@@ -1,6 +1,6 @@
 /** Reads the cluster ID from an encoded response. */
-import { ResponseHeader } from '@quorate/proto/etcd/header.js';
-import { serverFrame } from './server-frames.js';
+import { ResponseHeader } from '../../proto/gen/etcd/header.ts';
+import { serverFrame } from './server-frames.ts';
 
 /** The tag of field 1. A header is shorter than 128 bytes, so its length takes one byte. */
 const HEADER_TAG = 10;

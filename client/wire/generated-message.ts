@@ -1,8 +1,8 @@
 /** Adapts the generated protobuf code to the hand-written reader and writer. */
-import { messageOf } from '../core/quorate-error.js';
-import type { ResponseReader } from './response-reader.js';
-import { MalformedMessage } from './byte-reader.js';
-import type { Revision } from '../core/ids.js';
+import { messageOf } from '../core/quorate-error.ts';
+import type { ResponseReader } from './response-reader.ts';
+import { MalformedMessage } from './byte-reader.ts';
+import type { Revision } from '../core/ids.ts';
 
 /** Encodes a small message with the generated code. It copies the bytes, which is cheaper than a view of so few. */
 export function encoded<Message>(

@@ -12,13 +12,13 @@ import {
   GrantReleaseOwnedRequest,
   GrantReleaseRequest,
   GrantReleaseResponse,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
-import { decoded, encoded, readResponse } from './generated-message.js';
-import type { KeyValue } from './key-value.js';
-import { readPut, readRange } from './kv-responses.js';
-import type { Request } from './request.js';
-import { ResponseReader } from './response-reader.js';
+} from '../../proto/gen/quorate/v1/coordination.ts';
+import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.ts';
+import { decoded, encoded, readResponse } from './generated-message.ts';
+import type { KeyValue } from './key-value.ts';
+import { readPut, readRange } from './kv-responses.ts';
+import type { Request } from './request.ts';
+import { ResponseReader } from './response-reader.ts';
 
 const MODES = { exclusive: GrantMode.EXCLUSIVE, shared: GrantMode.SHARED } as const;
 

@@ -1,6 +1,6 @@
 /** Decodes the heartbeats that a member sends between the responses of a stream. */
-import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
-import { decoded } from './generated-message.js';
+import { HeartbeatFrame, ServingState } from '../../proto/gen/quorate/v1/heartbeat.ts';
+import { decoded } from './generated-message.ts';
 
 export interface Heartbeat {
   readonly memberId: bigint;

@@ -1,8 +1,8 @@
 /** Converts the API's key ranges to etcd's `key` and `range_end` fields. */
-import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from '#common/key-range.js';
-import { ownCopy } from '#common/own-copy.js';
-import { type Bytes, bufferFrom } from './bytes.js';
-import type { ByteWriter } from './byte-writer.js';
+import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from '../../common/key-range.ts';
+import { ownCopy } from '../../common/own-copy.ts';
+import { type Bytes, bufferFrom } from './bytes.ts';
+import type { ByteWriter } from './byte-writer.ts';
 
 /**
  * Selects a single key, all keys with a `prefix`, or the keys from `start` (inclusive) to `end` (exclusive). Without

@@ -1,5 +1,5 @@
-import type { LeaseId, Revision } from '../core/ids.js';
-import { printAsJson, printedBytes } from '../lib/printing.js';
+import type { LeaseId, Revision } from '../core/ids.ts';
+import { printAsJson, printedBytes } from '../lib/printing.ts';
 
 /** Keeps a leading byte order mark, so that text that is read and written back stays unchanged. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });

@@ -1,8 +1,8 @@
 /** Encodes Range, Put, DeleteRange and Compact requests. Field numbers follow proto/etcd/kv.proto. */
-import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
-import type { ByteWriter } from './byte-writer.js';
-import type { Bytes } from './bytes.js';
-import { type KeyRange, type Namespace, writeRange } from './key-range.js';
+import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.ts';
+import type { ByteWriter } from './byte-writer.ts';
+import type { Bytes } from './bytes.ts';
+import { type KeyRange, type Namespace, writeRange } from './key-range.ts';
 
 /** The properties of a key that a range read can sort by. */
 export type SortTarget = 'key' | 'version' | 'createRevision' | 'modRevision' | 'value';

@@ -1,7 +1,7 @@
 /** Decodes Range, Put, DeleteRange and Compact responses. Field numbers follow proto/etcd/kv.proto. */
-import type { Revision } from '../core/ids.js';
-import type { ResponseReader } from './response-reader.js';
-import type { KeyValue } from './key-value.js';
+import type { Revision } from '../core/ids.ts';
+import type { ResponseReader } from './response-reader.ts';
+import type { KeyValue } from './key-value.ts';
 
 const HEADER = 10;
 

@@ -7,15 +7,15 @@ import {
   LeaseRevokeRequest,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
-} from '@quorate/proto/etcd/lease.js';
-import { type LeaseId, leaseIdFrom, leaseIdNumber, type Revision } from '../core/ids.js';
-import { type Random, randomId } from '../lib/random.js';
-import { bufferFrom, copyOf } from './bytes.js';
-import type { BindingFields } from '../core/lease-binding.js';
-import { decoded, readResponse } from './generated-message.js';
-import type { Namespace } from './key-range.js';
-import { readPut } from './kv-responses.js';
-import type { Request } from './request.js';
+} from '../../proto/gen/etcd/lease.ts';
+import { type LeaseId, leaseIdFrom, leaseIdNumber, type Revision } from '../core/ids.ts';
+import { type Random, randomId } from '../lib/random.ts';
+import { bufferFrom, copyOf } from './bytes.ts';
+import type { BindingFields } from '../core/lease-binding.ts';
+import { decoded, readResponse } from './generated-message.ts';
+import type { Namespace } from './key-range.ts';
+import { readPut } from './kv-responses.ts';
+import type { Request } from './request.ts';
 
 export const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
 

@@ -1,7 +1,7 @@
 /** Encodes and decodes the messages of the Observe RPC, which streams the holders of a lock or election. */
-import { GrantObserveRequest, GrantObserveResponse } from '@quorate/proto/quorate/v1/coordination.js';
-import { MalformedMessage } from './byte-reader.js';
-import { decoded } from './generated-message.js';
+import { GrantObserveRequest, GrantObserveResponse } from '../../proto/gen/quorate/v1/coordination.ts';
+import { MalformedMessage } from './byte-reader.ts';
+import { decoded } from './generated-message.ts';
 
 /** A current holder of the observed lock or election. */
 export interface Holder {

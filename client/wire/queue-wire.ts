@@ -1,8 +1,8 @@
 /** Encodes the operations of a work queue, and decodes their responses. The field numbers are those of proto/etcd/kv.proto. */
-import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
-import type { ByteWriter } from './byte-writer.js';
-import type { Namespace } from './key-range.js';
-import type { ResponseReader } from './response-reader.js';
+import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.ts';
+import type { ByteWriter } from './byte-writer.ts';
+import type { Namespace } from './key-range.ts';
+import type { ResponseReader } from './response-reader.ts';
 
 /** `key` is the prefix of the queue. */
 export type QueueOp = { readonly key: string } & (

@@ -1,4 +1,4 @@
-import { ReportRequest, ReportResponse } from '@quorate/proto/quorate/v1/report.js';
+import { ReportRequest, ReportResponse } from '../../proto/gen/quorate/v1/report.ts';
 
 /**
  * The definition of the RPC Diagnosis.Report. The generated service is loaded on first use, which is too late for a

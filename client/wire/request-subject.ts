@@ -1,7 +1,7 @@
 /** Derives the operation and target of an encoded request, for tracing. It never exposes keys. */
-import { ByteReader } from './byte-reader.js';
-import { DELIMITED } from './byte-writer.js';
-import type { Request, RequestKind } from './request.js';
+import { ByteReader } from './byte-reader.ts';
+import { DELIMITED } from './byte-writer.ts';
+import type { Request, RequestKind } from './request.ts';
 
 /** The operation that a request trace reports, named after the client method that sends the request. */
 export type RequestOperation =

@@ -1,6 +1,6 @@
-import type { Revision } from '../core/ids.js';
-import type { Outcome } from '../core/outcome.js';
-import type { ResponseReader } from './response-reader.js';
+import type { Revision } from '../core/ids.ts';
+import type { Outcome } from '../core/outcome.ts';
+import type { ResponseReader } from './response-reader.ts';
 
 /**
  * The consistency level of a read.

@@ -1,7 +1,7 @@
 /** Decodes the protobuf messages that many responses contain: ResponseHeader and KeyValue. */
-import { leaseIdFrom, type Revision } from '../core/ids.js';
-import { ByteReader } from './byte-reader.js';
-import { KeyValue } from './key-value.js';
+import { leaseIdFrom, type Revision } from '../core/ids.ts';
+import { ByteReader } from './byte-reader.ts';
+import { KeyValue } from './key-value.ts';
 
 const EMPTY: Uint8Array = new Uint8Array(0);
 

@@ -7,13 +7,13 @@ import {
   type Leadership as GeneratedLeadership,
   Outcome as WireOutcome,
   ServerFrame as GeneratedFrame,
-} from '@quorate/proto/quorate/v1/session.js';
-import type { Outcome } from '../core/outcome.js';
-import type { Refusal } from '../core/session-ledger.js';
-import { ResponseReader } from './response-reader.js';
-import { ByteReader, MalformedMessage } from './byte-reader.js';
-import { decoded, encoded } from './generated-message.js';
-import type { Revision } from '../core/ids.js';
+} from '../../proto/gen/quorate/v1/session.ts';
+import type { Outcome } from '../core/outcome.ts';
+import type { Refusal } from '../core/session-ledger.ts';
+import { ResponseReader } from './response-reader.ts';
+import { ByteReader, MalformedMessage } from './byte-reader.ts';
+import { decoded, encoded } from './generated-message.ts';
+import type { Revision } from '../core/ids.ts';
 
 export interface Leadership {
   readonly leaderId: bigint;

@@ -1,21 +1,21 @@
 /** Encodes transactions and decodes their responses. Results are matched to operations by position. */
-import { AddRequest, AddResponse, AppendResponse } from '@quorate/proto/etcd/kv.js';
-import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
-import type { ResponseReader } from './response-reader.js';
-import { MalformedMessage } from './byte-reader.js';
-import { type ByteWriter, DELIMITED } from './byte-writer.js';
-import { type Bytes, bufferFrom, copyOf } from './bytes.js';
-import { readResponse } from './generated-message.js';
-import { boundsOf, type KeyRange, type Namespace, writeRange } from './key-range.js';
-import { readDelete, readOne, readPut, readPutWithPrev, readRange } from './kv-responses.js';
+import { AddRequest, AddResponse, AppendResponse } from '../../proto/gen/etcd/kv.ts';
+import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.ts';
+import type { ResponseReader } from './response-reader.ts';
+import { MalformedMessage } from './byte-reader.ts';
+import { type ByteWriter, DELIMITED } from './byte-writer.ts';
+import { type Bytes, bufferFrom, copyOf } from './bytes.ts';
+import { readResponse } from './generated-message.ts';
+import { boundsOf, type KeyRange, type Namespace, writeRange } from './key-range.ts';
+import { readDelete, readOne, readPut, readPutWithPrev, readRange } from './kv-responses.ts';
 import {
   type PutFields,
   type RangeFields,
   writeDeleteRequest,
   writePutRequest,
   writeRangeRequest,
-} from './kv-requests.js';
-import { type QueueOp, readQueueResult, writeQueueRequest } from './queue-wire.js';
+} from './kv-requests.ts';
+import { type QueueOp, readQueueResult, writeQueueRequest } from './queue-wire.ts';
 
 export type Relation = 'equal' | 'greater' | 'less' | 'notEqual';
 

@@ -1,10 +1,10 @@
 /** Encodes watch requests and decodes watch responses. Field numbers follow proto/etcd/watch.proto. */
-import { WatchRequest } from '@quorate/proto/etcd/watch.js';
-import type { Revision } from '../core/ids.js';
-import { printedBytes } from '../lib/printing.js';
-import { ResponseReader } from './response-reader.js';
-import { KeyValue } from './key-value.js';
-import { boundsOf, type KeyRange, type Namespace } from './key-range.js';
+import { WatchRequest } from '../../proto/gen/etcd/watch.ts';
+import type { Revision } from '../core/ids.ts';
+import { printedBytes } from '../lib/printing.ts';
+import { ResponseReader } from './response-reader.ts';
+import { KeyValue } from './key-value.ts';
+import { boundsOf, type KeyRange, type Namespace } from './key-range.ts';
 
 /** Why a key was deleted: by a delete request, by a transaction, or because its lease expired or was revoked. */
 export type DeleteCause = 'delete' | 'txn' | 'leaseExpired' | 'leaseRevoked';

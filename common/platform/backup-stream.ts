@@ -3,7 +3,7 @@ import { constants, createReadStream, fstatSync, openSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { createGunzip } from 'node:zlib';
-import { isGzip } from '../backup-format.js';
+import { isGzip } from '../backup-format.ts';
 
 /** Opens a file or named pipe without blocking, because a blocked read would keep the process from exiting. */
 export function openSource(path: string): AsyncIterable<Buffer> {

@@ -1,7 +1,7 @@
 /** Derives the IDs of a work set's items from their keys. */
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import { DIGEST_MARK, ITEM_ID_BYTES_MAX } from '../recipes/work-sets.js';
+import { DIGEST_MARK, ITEM_ID_BYTES_MAX } from '../recipes/work-sets.ts';
 
 const DIGEST_LENGTH = 43;
 const ESCAPED = /[%/\p{Cc}]/gu;

@@ -1,10 +1,8 @@
-/** Locates a module's package, whose distance differs between the sources, a workspace's build and `quorate`. */
+/** Locates a module's package, whose distance differs between the source, dist/ and dist/cjs/. */
 import { readFileSync } from 'node:fs';
 
 export interface PackageRoot {
   readonly folder: URL;
-  /** True in `@quorate/server` and the other workspaces, which are siblings in a checkout and in node_modules. */
-  readonly isWorkspace: boolean;
   /** Undefined if the package is not Quorate's, as in an application's bundle. */
   readonly version: string | undefined;
 }
@@ -13,10 +11,7 @@ export interface PackageRoot {
 export function findPackageRoot(moduleUrl: string): PackageRoot | undefined {
   for (let folder = new URL('.', moduleUrl); ;) {
     const { name, version } = readManifest(folder);
-    if (typeof name === 'string') {
-      const isWorkspace = name.startsWith('@quorate/');
-      return { folder, isWorkspace, version: isWorkspace || name === 'quorate' ? String(version) : undefined };
-    }
+    if (typeof name === 'string') return { folder, version: name === 'quorate' ? String(version) : undefined };
     const parent = new URL('..', folder);
     if (parent.href === folder.href) return undefined;
     folder = parent;

@@ -3,7 +3,7 @@
  * indented, or that starts on the last line of the previous block.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { decodeSavedText } from '../saved-text.js';
+import { decodeSavedText } from '../saved-text.ts';
 
 export interface PemBlock {
   /** For example `CERTIFICATE`. */

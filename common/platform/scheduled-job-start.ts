@@ -1,6 +1,6 @@
-import { SCHEDULED_JOB_START } from '../recipes/queue-schedules.js';
-import { DIGEST_MARK } from '../recipes/work-sets.js';
-import { withDigest } from './item-id.js';
+import { SCHEDULED_JOB_START } from '../recipes/queue-schedules.ts';
+import { DIGEST_MARK } from '../recipes/work-sets.ts';
+import { withDigest } from './item-id.ts';
 
 /** With the start, the due time and the mark of a triggered job, it fits into the ID of a job. */
 const NAME_BYTES_MAX = 80;

@@ -1,6 +1,6 @@
 /** The cursor of a change feed. Clients write it, and members read it to hold back automatic compaction. */
-import { parseJsonObject } from './fields.js';
-import { FEED_LAYOUT } from './layouts.js';
+import { parseJsonObject } from './fields.ts';
+import { FEED_LAYOUT } from './layouts.ts';
 
 export interface CursorRecord {
   /** The last processed revision, or the revision of the snapshot in progress. Automatic compaction keeps it. */

@@ -1,5 +1,5 @@
 /** Decides the state of a work set's item, for `status`, `quoratectl`, the console and the findings of a member. */
-import type { ItemFailure } from './sets.js';
+import type { ItemFailure } from './sets.ts';
 
 /** In the order in which the tools list the items. */
 export const ITEM_STATES = ['invalid', 'failing', 'unowned', 'running'] as const;

@@ -1,6 +1,6 @@
 /** The stored form of a partition set. Its items are named by their numbers, and `sets.ts` describes the keys. */
-import { PARTITIONS_LAYOUT } from './layouts.js';
-import { OWNERS, PARTITIONS_MAX } from './sets.js';
+import { PARTITIONS_LAYOUT } from './layouts.ts';
+import { OWNERS, PARTITIONS_MAX } from './sets.ts';
 
 export function partitionsPrefix(name: string): string {
   return `${PARTITIONS_LAYOUT.directory}${name}/`;

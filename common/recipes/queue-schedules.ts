@@ -3,10 +3,10 @@
  * its next due time. The ID of a job that it adds names the schedule and the due time, so a count of the keys under `ids/`
  * and `dead/` shows its unfinished jobs and its dead letters.
  */
-import { isName, parseJsonObject, stringOrUndefined } from './fields.js';
-import { isGroupId } from './queue-groups.js';
-import { formatDueTime } from './queue.js';
-import { exactSlot, slotText } from './schedule-keys.js';
+import { isName, parseJsonObject, stringOrUndefined } from './fields.ts';
+import { isGroupId } from './queue-groups.ts';
+import { formatDueTime } from './queue.ts';
+import { exactSlot, slotText } from './schedule-keys.ts';
 
 /** A schedule is stored as one line of JSON with these fields, followed by the payload of its jobs. */
 export interface StoredSchedule {

@@ -2,9 +2,9 @@
  * The stored form of a queue. The server's operations own the keys that server/state/txn/queue-writer.ts describes.
  * Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION`, `consumers/LEASE`, and the keys of queue-schedules.ts.
  */
-import { isName, parseJsonObject, stringOrUndefined } from './fields.js';
-import { QUEUE_LAYOUT } from './layouts.js';
-import { GROUP_CONSUMER_START, storedGroupId, withGroupId } from './queue-groups.js';
+import { isName, parseJsonObject, stringOrUndefined } from './fields.ts';
+import { QUEUE_LAYOUT } from './layouts.ts';
+import { GROUP_CONSUMER_START, storedGroupId, withGroupId } from './queue-groups.ts';
 
 /** A job is stored as one line of JSON with these fields, followed by its payload. */
 export interface StoredJob {

@@ -1,6 +1,6 @@
 /** The stored form of a service: one JSON object per instance, in `registry/SERVICE/ID`. */
-import { parseJsonObject, stringOrUndefined } from './fields.js';
-import { REGISTRY_LAYOUT } from './layouts.js';
+import { parseJsonObject, stringOrUndefined } from './fields.ts';
+import { REGISTRY_LAYOUT } from './layouts.ts';
 
 /** `ready` instances get traffic. A `failing` one has failed its check, and a `draining` one is about to stop. */
 export type InstanceState = 'ready' | 'failing' | 'draining';

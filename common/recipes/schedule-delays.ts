@@ -1,5 +1,5 @@
 /** Decides why a queue's schedule has not added the job that is due, for `doctor`, `quoratectl queues` and the console. */
-import { SCHEDULE_DEAD_LETTERS_MAX, type StoredSchedule } from './queue-schedules.js';
+import { SCHEDULE_DEAD_LETTERS_MAX, type StoredSchedule } from './queue-schedules.ts';
 
 export const DELAY_TEXTS = {
   'no-consumer': 'the queue has no consumer',

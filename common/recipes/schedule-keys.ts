@@ -7,7 +7,7 @@
  *   live/SLOT     exists while the slot is claimed, attached to the lease of the claiming instance
  *   runs/SLOT     the run record
  */
-import { SCHEDULE_LAYOUT } from './layouts.js';
+import { SCHEDULE_LAYOUT } from './layouts.ts';
 
 export const ROOT = SCHEDULE_LAYOUT.directory;
 /** The exclusive end of the key range that holds all schedules. */

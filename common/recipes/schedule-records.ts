@@ -2,8 +2,8 @@
  * Encodes and decodes the values of a schedule's keys. An unreadable value, as after a manual edit, counts as absent,
  * and the next instance rewrites it.
  */
-import { parseJsonObject } from './fields.js';
-import { slotIn, slotText } from './schedule-keys.js';
+import { parseJsonObject } from './fields.ts';
+import { slotIn, slotText } from './schedule-keys.ts';
 
 /** The value of a schedule's `last` key: the newest scheduled time that an instance claimed or recorded as missed. */
 export interface Last {

@@ -4,7 +4,7 @@
  * - `owners/ID` is empty. Its modRevision is the fencing token of the item's owner.
  * - `failures/ID` has an `ItemFailure`, from a failed run until the item has recovered.
  */
-import { parseJsonObject, stringOrUndefined } from './fields.js';
+import { parseJsonObject, stringOrUndefined } from './fields.ts';
 
 export const WORKERS = 'workers/';
 export const OWNERS = 'owners/';

@@ -1,5 +1,5 @@
 /** The stored form of a work set. Its items are the keys under another prefix, and `sets.ts` describes its own keys. */
-import { WORK_SET_LAYOUT } from './layouts.js';
+import { WORK_SET_LAYOUT } from './layouts.ts';
 
 /** The longest ID of an item. */
 export const ITEM_ID_BYTES_MAX = 128;

@@ -1,7 +1,7 @@
 /** Builds the blocks of a screen, and makes the text in them safe to read. */
-import { clientNameIn, formatBytes, formatDuration, oneLine } from '../../ctl/inspect/index.js';
-import type { Action, Block, Cell, Filter, Notice, Route, Table, Text, Tone } from '../protocol.js';
-import type { Request } from './request.js';
+import { clientNameIn, formatBytes, formatDuration, oneLine } from '../../ctl/inspect/index.ts';
+import type { Action, Block, Cell, Filter, Notice, Route, Table, Text, Tone } from '../protocol.ts';
+import type { Request } from './request.ts';
 
 export const PAGE_ROWS = 50;
 /** The refresh interval of the screens that search the keys for namespaces and names. */

@@ -1,7 +1,7 @@
 /** The charts of the Overview: the last hour of the members' load, combined into a bounded number of points. */
-import { isReachable, type MemberView } from '../../ctl/inspect/index.js';
-import type { ConsoleAccess, LoadPeriod } from '../../server/http/console/console-port.js';
-import type { Sample } from '../protocol.js';
+import { isReachable, type MemberView } from '../../ctl/inspect/index.ts';
+import type { ConsoleAccess, LoadPeriod } from '../../server/http/console/console-port.ts';
+import type { Sample } from '../protocol.ts';
 
 const HOUR_MS = 3_600_000;
 /** The distance between two points is a multiple of this. It grows with the length of the history. */

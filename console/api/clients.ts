@@ -1,10 +1,10 @@
 /** The screens of clients: their sessions and watches, and what one client holds and awaits. */
-import { formatSize, lockKinds, shortClientName, splitFullName } from '../../ctl/inspect/index.js';
-import type { ClientLock, Connection, MemberWatches, SessionFacts } from '../../server/http/console/console-port.js';
-import type { Block, Table, Tone } from '../protocol.js';
-import { clientLink, code, duration, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
-import { leaseTable } from './leases.js';
-import { encodeName, type Request, type View } from './request.js';
+import { formatSize, lockKinds, shortClientName, splitFullName } from '../../ctl/inspect/index.ts';
+import type { ClientLock, Connection, MemberWatches, SessionFacts } from '../../server/http/console/console-port.ts';
+import type { Block, Table, Tone } from '../protocol.ts';
+import { clientLink, code, duration, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.ts';
+import { leaseTable } from './leases.ts';
+import { encodeName, type Request, type View } from './request.ts';
 
 /** The most locks, leases and sessions that the screen of one client reads. */
 const OWNED_MAX = 1_000;

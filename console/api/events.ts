@@ -6,10 +6,10 @@ import {
   type MemberView,
   type MergedEvent,
   mergeEvents,
-} from '../../ctl/inspect/index.js';
-import type { Block, Cell, Tone } from '../protocol.js';
-import { clientLink, code, notice, paged, state, table } from './blocks.js';
-import { encodeName, type View } from './request.js';
+} from '../../ctl/inspect/index.ts';
+import type { Block, Cell, Tone } from '../protocol.ts';
+import { clientLink, code, notice, paged, state, table } from './blocks.ts';
+import { encodeName, type View } from './request.ts';
 
 const EVENT_TONES: Readonly<Record<string, Tone>> = {
   'leader-lost': 'warning',

@@ -1,8 +1,8 @@
 /** Shows the findings of `quoratectl doctor`, each with a short title, links to its subjects, and its details. */
-import type { Finding, Subject } from '../../ctl/inspect/index.js';
-import type { FindingBlock, Route, Text } from '../protocol.js';
-import { code } from './blocks.js';
-import { bytesOfId } from './request.js';
+import type { Finding, Subject } from '../../ctl/inspect/index.ts';
+import type { FindingBlock, Route, Text } from '../protocol.ts';
+import { code } from './blocks.ts';
+import { bytesOfId } from './request.ts';
 
 const LEVELS: readonly Finding['level'][] = ['critical', 'warning', 'hint'];
 /** The most subjects and descriptions of one block. */

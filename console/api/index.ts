@@ -1,24 +1,24 @@
 /** The API of the web console. A member loads it on the first request, and passes each request with the user's access. */
-import { type ErrorCode, QuorateError } from '../../client/index.js';
-import { type Exit, Failure, toFailure, formatBytes, jsonText } from '../../ctl/inspect/index.js';
-import type { ConsoleAccess, ConsoleApi, ConsoleReply } from '../../server/http/console/console-port.js';
-import type { ActionReply, Session, Text, ViewReply } from '../protocol.js';
-import { code, printable } from './blocks.js';
-import { client, clients } from './clients.js';
-import { events } from './events.js';
-import { prefixOf, prefixRoute } from './key-routes.js';
-import { deleteKey, editKey, key, keys, restoreKey } from './keys.js';
-import { lease, leases, revokeLease } from './leases.js';
-import { forceRelease, lock, locks } from './locks.js';
-import { members, removeMember, transferLeadership } from './members.js';
-import { overview } from './overview.js';
-import { type Target, withAllowedActions, withPermissionHint } from './permissions.js';
-import { QUEUE_SCHEDULE_ACTIONS } from './queue-schedules.js';
-import { queue, QUEUE_ACTIONS } from './queues.js';
-import { type Act, EditConflict, type Params, parseParams, Request, type View } from './request.js';
-import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
-import { feed, feeds, partitions, partitionSet, queues, service, services } from './work.js';
-import { workSet, workSets } from './work-sets.js';
+import { type ErrorCode, QuorateError } from '../../client/index.ts';
+import { type Exit, Failure, toFailure, formatBytes, jsonText } from '../../ctl/inspect/index.ts';
+import type { ConsoleAccess, ConsoleApi, ConsoleReply } from '../../server/http/console/console-port.ts';
+import type { ActionReply, Session, Text, ViewReply } from '../protocol.ts';
+import { code, printable } from './blocks.ts';
+import { client, clients } from './clients.ts';
+import { events } from './events.ts';
+import { prefixOf, prefixRoute } from './key-routes.ts';
+import { deleteKey, editKey, key, keys, restoreKey } from './keys.ts';
+import { lease, leases, revokeLease } from './leases.ts';
+import { forceRelease, lock, locks } from './locks.ts';
+import { members, removeMember, transferLeadership } from './members.ts';
+import { overview } from './overview.ts';
+import { type Target, withAllowedActions, withPermissionHint } from './permissions.ts';
+import { QUEUE_SCHEDULE_ACTIONS } from './queue-schedules.ts';
+import { queue, QUEUE_ACTIONS } from './queues.ts';
+import { type Act, EditConflict, type Params, parseParams, Request, type View } from './request.ts';
+import { removeSchedule, runSchedule, schedule, schedules } from './schedules.ts';
+import { feed, feeds, partitions, partitionSet, queues, service, services } from './work.ts';
+import { workSet, workSets } from './work-sets.ts';
 
 /** The screens that omit what the user may not read. */
 const LISTS = { locks, schedules, services, partitions, 'work-sets': workSets, queues, feeds, leases, events };

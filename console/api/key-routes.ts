@@ -1,9 +1,9 @@
 /** The addresses of the screens of keys. */
-import { oneLine, tryDecodeUtf8 } from '../../ctl/inspect/index.js';
-import type { Route, Text } from '../protocol.js';
-import { code } from './blocks.js';
-import { bytesOfId, encodeName, PARAM_LENGTH_MAX, type Request } from './request.js';
-import { formatSearch } from './search.js';
+import { oneLine, tryDecodeUtf8 } from '../../ctl/inspect/index.ts';
+import type { Route, Text } from '../protocol.ts';
+import { code } from './blocks.ts';
+import { bytesOfId, encodeName, PARAM_LENGTH_MAX, type Request } from './request.ts';
+import { formatSearch } from './search.ts';
 
 export type KeysView = 'names' | 'size';
 

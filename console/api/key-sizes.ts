@@ -1,9 +1,9 @@
 /** The Size view of the Keys screen. It shows what `quoratectl du` shows. */
-import { formatSize, type Group, readUsage, shareText, type Size } from '../../ctl/inspect/index.js';
-import type { Block, Cell } from '../protocol.js';
-import { code, facts, notice, PAGE_ROWS, table } from './blocks.js';
-import { keyRoute, prefixRoute } from './key-routes.js';
-import type { Request } from './request.js';
+import { formatSize, type Group, readUsage, shareText, type Size } from '../../ctl/inspect/index.ts';
+import type { Block, Cell } from '../protocol.ts';
+import { code, facts, notice, PAGE_ROWS, table } from './blocks.ts';
+import { keyRoute, prefixRoute } from './key-routes.ts';
+import type { Request } from './request.ts';
 
 /** Scans the keys that start with `prefix`. Names are shown without their first `dirBytes` bytes. */
 export async function sizeBlocks(request: Request, prefix: Buffer, dirBytes: number): Promise<readonly Block[]> {

@@ -1,5 +1,5 @@
 /** The screens of keys: the tree, a value, and its history. Every change checks the revision that the user has seen. */
-import { cmp, del, type Op, put, revision as revisionOf } from '../../client/index.js';
+import { cmp, del, type Op, put, revision as revisionOf } from '../../client/index.ts';
 import {
   type Change,
   type Entry,
@@ -12,11 +12,11 @@ import {
   singleKey,
   tryDecodeUtf8,
   usageError,
-} from '../../ctl/inspect/index.js';
-import type { Action, Block, Filter, Screen } from '../protocol.js';
-import { buttons, code, facts, notice, PAGE_ROWS, pageLinks, state, table, tabs } from './blocks.js';
-import { keyRoute, parentsOf, prefixOf, prefixRoute } from './key-routes.js';
-import { sizeBlocks } from './key-sizes.js';
+} from '../../ctl/inspect/index.ts';
+import type { Action, Block, Filter, Screen } from '../protocol.ts';
+import { buttons, code, facts, notice, PAGE_ROWS, pageLinks, state, table, tabs } from './blocks.ts';
+import { keyRoute, parentsOf, prefixOf, prefixRoute } from './key-routes.ts';
+import { sizeBlocks } from './key-sizes.ts';
 import {
   compared,
   editable,
@@ -27,8 +27,8 @@ import {
   invisibleParts,
   shown,
   VALUE_BYTES_MAX,
-} from './key-values.js';
-import { type Act, bytesOfId, EditConflict, encodeName, type Request, TIMEOUT_MS, type View } from './request.js';
+} from './key-values.ts';
+import { type Act, bytesOfId, EditConflict, encodeName, type Request, TIMEOUT_MS, type View } from './request.ts';
 
 /** Fewer than other pages have, because each change is read with its whole value. */
 const HISTORY_ROWS = 20;

@@ -1,8 +1,8 @@
 /** The screens of leases. */
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { Failure, formatId, parseLeaseId, pluralize } from '../../ctl/inspect/index.js';
-import type { LeaseFacts } from '../../server/http/console/console-port.js';
-import type { Action, Cell, Table } from '../protocol.js';
+import { LeaseDefinition } from '../../proto/gen/etcd/lease.ts';
+import { Failure, formatId, parseLeaseId, pluralize } from '../../ctl/inspect/index.ts';
+import type { LeaseFacts } from '../../server/http/console/console-port.ts';
+import type { Action, Cell, Table } from '../protocol.ts';
 import {
   buttons,
   clientLink,
@@ -16,8 +16,8 @@ import {
   pageLinks,
   table,
   type TableSpec,
-} from './blocks.js';
-import { type Act, encodeName, type Request, type View } from './request.js';
+} from './blocks.ts';
+import { type Act, encodeName, type Request, type View } from './request.ts';
 
 /** How long to wait for the leader, which alone knows the time left. Without a response, the rest is still shown. */
 const LEADER_MS = 1_000;

@@ -1,5 +1,5 @@
 /** The screens of locks and elections. */
-import { CoordinationDefinition, GrantOrder } from '@quorate/proto/quorate/v1/coordination.js';
+import { CoordinationDefinition, GrantOrder } from '../../proto/gen/quorate/v1/coordination.ts';
 import {
   ageText,
   type Deadlock,
@@ -20,9 +20,9 @@ import {
   readGrantPage,
   remainingText,
   usageError,
-} from '../../ctl/inspect/index.js';
-import type { FormerHolder } from '../../server/http/console/console-port.js';
-import type { Action, Block, Cell, Notice, Table } from '../protocol.js';
+} from '../../ctl/inspect/index.ts';
+import type { FormerHolder } from '../../server/http/console/console-port.ts';
+import type { Action, Block, Cell, Notice, Table } from '../protocol.ts';
 import {
   buttons,
   clientLink,
@@ -35,8 +35,8 @@ import {
   pageLinks,
   state,
   table,
-} from './blocks.js';
-import { type Act, bytesOfId, encodeName, type Request, type View } from './request.js';
+} from './blocks.ts';
+import { type Act, bytesOfId, encodeName, type Request, type View } from './request.ts';
 
 const ORDERS = { name: GrantOrder.NAME, waiters: GrantOrder.MOST_AWAITED, oldest: GrantOrder.OLDEST } as const;
 const MATCHES_MAX = 200;

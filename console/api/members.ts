@@ -10,11 +10,11 @@ import {
   type MemberView,
   roleOf,
   SILENCE_MS,
-} from '../../ctl/inspect/index.js';
-import type { Action, Diagram, Tone } from '../protocol.js';
-import { buttons, code, duration, notice, paged, state, table } from './blocks.js';
-import { findingBlocks } from './findings.js';
-import type { Act, Request, View } from './request.js';
+} from '../../ctl/inspect/index.ts';
+import type { Action, Diagram, Tone } from '../protocol.ts';
+import { buttons, code, duration, notice, paged, state, table } from './blocks.ts';
+import { findingBlocks } from './findings.ts';
+import type { Act, Request, View } from './request.ts';
 
 export const members: View = async (request) => {
   const { members: all, endpoints } = await collectedMembers(request.cluster);

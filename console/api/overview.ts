@@ -8,13 +8,13 @@ import {
   formatSize,
   pluralize,
   runChecks,
-} from '../../ctl/inspect/index.js';
-import type { Block } from '../protocol.js';
-import { facts, notice } from './blocks.js';
-import { sampleOf } from './charts.js';
-import { recentLosses } from './events.js';
-import { findingBlocks, SIZES } from './findings.js';
-import type { View } from './request.js';
+} from '../../ctl/inspect/index.ts';
+import type { Block } from '../protocol.ts';
+import { facts, notice } from './blocks.ts';
+import { sampleOf } from './charts.ts';
+import { recentLosses } from './events.ts';
+import { findingBlocks, SIZES } from './findings.ts';
+import type { View } from './request.ts';
 
 const FINDINGS_MAX = 20;
 

@@ -1,8 +1,8 @@
 /** Adapts a screen to the user's permissions. The member checks every action again when it runs. */
-import { formatBytes, parseLeaseId, prefixRange, singleKey } from '../../ctl/inspect/index.js';
-import type { ConsoleAccess } from '../../server/http/console/console-port.js';
-import type { Action, Block, Cell, Screen } from '../protocol.js';
-import { bytesOfId, type Request, type View } from './request.js';
+import { formatBytes, parseLeaseId, prefixRange, singleKey } from '../../ctl/inspect/index.ts';
+import type { ConsoleAccess } from '../../server/http/console/console-port.ts';
+import type { Action, Block, Cell, Screen } from '../protocol.ts';
+import { bytesOfId, type Request, type View } from './request.ts';
 
 /** What an action changes: the cluster, the key in `args.key`, the lease in `args.lease`, or the recipe in `args.name`. */
 export type Target = 'cluster' | 'key' | 'lease' | 'cron/' | 'queue/';

@@ -12,11 +12,11 @@ import {
   timingText,
   triggerQueueSchedule,
   withRecipe,
-} from '../../ctl/inspect/index.js';
-import type { Action, Cell, Screen } from '../protocol.js';
-import { buttons, code, LIST_REFRESH_MS, notice, PAGE_ROWS, pageLinks, state, table } from './blocks.js';
-import type { Act, Request } from './request.js';
-import { formatSearch, keyUnder, parseSearch } from './search.js';
+} from '../../ctl/inspect/index.ts';
+import type { Action, Cell, Screen } from '../protocol.ts';
+import { buttons, code, LIST_REFRESH_MS, notice, PAGE_ROWS, pageLinks, state, table } from './blocks.ts';
+import type { Act, Request } from './request.ts';
+import { formatSearch, keyUnder, parseSearch } from './search.ts';
 
 const NO_CONSUMER = notice('warning', 'The queue has no consumer.', 'No job runs until a consumer starts.');
 

@@ -23,8 +23,8 @@ import {
   repairDeadLetters,
   type Scope,
   withRecipe,
-} from '../../ctl/inspect/index.js';
-import type { Action, Block, Cell, Screen } from '../protocol.js';
+} from '../../ctl/inspect/index.ts';
+import type { Action, Block, Cell, Screen } from '../protocol.ts';
 import {
   buttons,
   code,
@@ -37,11 +37,11 @@ import {
   pageLinks,
   state,
   table,
-} from './blocks.js';
-import { scheduleScreen, schedulesLink } from './queue-schedules.js';
-import type { Act, Request, View } from './request.js';
-import { keyUnder } from './search.js';
-import { leaseLink, problems, truncation } from './work.js';
+} from './blocks.ts';
+import { scheduleScreen, schedulesLink } from './queue-schedules.ts';
+import type { Act, Request, View } from './request.ts';
+import { keyUnder } from './search.ts';
+import { leaseLink, problems, truncation } from './work.ts';
 
 /** The most dead letters that one action retries or discards, so that it ends within the time limit of a request. */
 const REPAIRS_MAX = 500;

@@ -1,20 +1,20 @@
 /** One request to the console's API: its validated parameters, and its access to the cluster as the logged-in user. */
-import { KVDefinition, RangeRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
-import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import { KVDefinition, RangeRequest, TxnRequest } from '../../proto/gen/etcd/kv.ts';
+import { CoordinationDefinition, GrantDescribeRequest } from '../../proto/gen/quorate/v1/coordination.ts';
 import {
   ChildrenRequest,
   HistoryRequest,
   KeyspaceDefinition,
   RecipesRequest,
   UsageRequest,
-} from '@quorate/proto/quorate/v1/keyspace.js';
-import { createSessionlessClient } from '../../client/connect.js';
-import type { Client, InProcessMember } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { type ClusterAccess, Failure, usageError, wholeNumber } from '../../ctl/inspect/index.js';
-import type { ConsoleAccess } from '../../server/http/console/console-port.js';
-import type { Action, Route, Screen } from '../protocol.js';
-import { formatSearch, parseSearch, SEARCH_FIELDS } from './search.js';
+} from '../../proto/gen/quorate/v1/keyspace.ts';
+import { createSessionlessClient } from '../../client/connect.ts';
+import type { Client, InProcessMember } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { type ClusterAccess, Failure, usageError, wholeNumber } from '../../ctl/inspect/index.ts';
+import type { ConsoleAccess } from '../../server/http/console/console-port.ts';
+import type { Action, Route, Screen } from '../protocol.ts';
+import { formatSearch, parseSearch, SEARCH_FIELDS } from './search.ts';
 
 export type View = (request: Request) => Promise<Screen>;
 /** Performs an action. Resolves with a sentence that confirms it, and with the screen to show if its own is gone. */
@@ -142,7 +142,7 @@ export class Request {
   }
 }
 
-export { encodeName } from '../../ctl/inspect/index.js';
+export { encodeName } from '../../ctl/inspect/index.ts';
 
 export function bytesOfId(id: string): Buffer {
   const parts = id.split(/%([\da-f]{2})/i);

@@ -1,5 +1,5 @@
 /** The screens of cron schedules. */
-import type { PastRun, ScheduleInfo } from '../../client/index.js';
+import type { PastRun, ScheduleInfo } from '../../client/index.ts';
 import {
   displayedState,
   Failure,
@@ -10,8 +10,8 @@ import {
   readCurrentRun,
   readSchedulePage,
   timingText,
-} from '../../ctl/inspect/index.js';
-import type { Action, Cell, Notice, Tone } from '../protocol.js';
+} from '../../ctl/inspect/index.ts';
+import type { Action, Cell, Notice, Tone } from '../protocol.ts';
 import {
   code,
   duration,
@@ -25,9 +25,9 @@ import {
   pageLinks,
   state,
   table,
-} from './blocks.js';
-import type { Act, Request, View } from './request.js';
-import { matchesListed } from './search.js';
+} from './blocks.ts';
+import type { Act, Request, View } from './request.ts';
+import { matchesListed } from './search.ts';
 
 const TONES: Readonly<Record<PastRun['state'] | 'waiting', Tone>> = {
   succeeded: 'good',

@@ -16,8 +16,8 @@ import {
   type WorkSetWorker,
   workSetPrefix,
   workSets as summaries,
-} from '../../ctl/inspect/index.js';
-import type { Block, Cell, Screen, Tone } from '../protocol.js';
+} from '../../ctl/inspect/index.ts';
+import type { Block, Cell, Screen, Tone } from '../protocol.ts';
 import {
   clientLink,
   code,
@@ -29,11 +29,11 @@ import {
   pageLinks,
   state,
   table,
-} from './blocks.js';
-import { keyLink, prefixRoute } from './key-routes.js';
-import type { Request, View } from './request.js';
-import { keyUnder } from './search.js';
-import { leaseLink, listView, problems, workerState } from './work.js';
+} from './blocks.ts';
+import { keyLink, prefixRoute } from './key-routes.ts';
+import type { Request, View } from './request.ts';
+import { keyUnder } from './search.ts';
+import { leaseLink, listView, problems, workerState } from './work.ts';
 
 /** A screen that reads all items of a large set is refreshed less often. */
 const REFRESH_MS_PER_ITEM = 0.5;

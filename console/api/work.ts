@@ -12,8 +12,8 @@ import {
   services as serviceRecipe,
   splitRecipeName,
   withRecipe,
-} from '../../ctl/inspect/index.js';
-import type { Block, Cell } from '../protocol.js';
+} from '../../ctl/inspect/index.ts';
+import type { Block, Cell } from '../protocol.ts';
 import {
   code,
   facts,
@@ -25,9 +25,9 @@ import {
   state,
   table,
   type TableSpec,
-} from './blocks.js';
-import type { Request, View } from './request.js';
-import { matchesListed } from './search.js';
+} from './blocks.ts';
+import type { Request, View } from './request.ts';
+import { matchesListed } from './search.ts';
 
 /** A list screen. `detail` is the screen that each name links to. */
 interface ListSpec<Info> extends Pick<TableSpec<Info>, 'title' | 'columns' | 'example'> {

@@ -2,11 +2,11 @@
 import { diffLines } from 'diff';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { Block, Cell, FindingBlock, Notice, Table } from '../protocol.js';
-import { CellView, Icon, Prose, TextView } from './cells.js';
-import { Charts } from './charts.js';
-import { DiagramView, TimelineView } from './graphics.js';
-import { hrefOf } from './routes.js';
+import type { Block, Cell, FindingBlock, Notice, Table } from '../protocol.ts';
+import { CellView, Icon, Prose, TextView } from './cells.tsx';
+import { Charts } from './charts.tsx';
+import { DiagramView, TimelineView } from './graphics.tsx';
+import { hrefOf } from './routes.ts';
 
 /** A diff with more changed lines than this is shown as a complete replacement, so that it cannot freeze the page. */
 const DIFF_EDITS_MAX = 500;

@@ -1,8 +1,8 @@
 /** Renders the small parts of a screen: text, states, times and the buttons of actions. */
 import { createContext, type JSX } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import type { Action, Cell, Text, Tone } from '../protocol.js';
-import { hrefOf } from './routes.js';
+import type { Action, Cell, Text, Tone } from '../protocol.ts';
+import { hrefOf } from './routes.ts';
 
 export interface PageContext {
   /** How far the member's clock is ahead of this machine's. */

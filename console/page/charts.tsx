@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import UPlot from 'uplot';
-import type { Sample } from '../protocol.js';
+import type { Sample } from '../protocol.ts';
 
 const SPAN_SECONDS_MIN = 300;
 /** The distances between axis labels, in seconds. The labels show whole minutes. */

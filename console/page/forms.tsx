@@ -1,11 +1,11 @@
 /** The forms of the console: the login, a screen's filters, and the confirmation of an action. */
 import type { JSX } from 'preact';
 import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Action, ActionReply, Filter, Route } from '../protocol.js';
-import { Diff, NoticeView } from './blocks.js';
-import { Page } from './cells.js';
-import { changeLogin } from './logins.js';
-import { NO_RESPONSE, post } from './requests.js';
+import type { Action, ActionReply, Filter, Route } from '../protocol.ts';
+import { Diff, NoticeView } from './blocks.tsx';
+import { Page } from './cells.tsx';
+import { changeLogin } from './logins.ts';
+import { NO_RESPONSE, post } from './requests.ts';
 
 export function Failure({ error }: { readonly error: string | undefined }): JSX.Element {
   return (

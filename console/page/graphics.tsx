@@ -1,7 +1,7 @@
 /** The diagram of the cluster, and timelines. The table next to each of them has the same facts as text. */
 import type { JSX } from 'preact';
-import type { Diagram, Timeline } from '../protocol.js';
-import { Icon, ICONS, timeText } from './cells.js';
+import type { Diagram, Timeline } from '../protocol.ts';
+import { Icon, ICONS, timeText } from './cells.tsx';
 
 const NAME_LENGTH_MAX = 14;
 const NODE = { width: 124, height: 60 } as const;

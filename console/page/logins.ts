@@ -1,6 +1,6 @@
 /** Logs in and out. The tabs of a browser share the login cookie, so each change is announced to all of them. */
-import type { ActionReply } from '../protocol.js';
-import { post } from './requests.js';
+import type { ActionReply } from '../protocol.ts';
+import { post } from './requests.ts';
 
 export type LoginChange = 'login' | 'logout';
 

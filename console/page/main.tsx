@@ -1,13 +1,13 @@
 /** The console's page: the navigation, the state of the connection, and the current screen. */
 import { type JSX, render } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Action, ActionReply, Filter, Route, Session } from '../protocol.js';
-import { BlockView, NoticeView } from './blocks.js';
-import { Buttons, Page, spanText, TextView, timeText, useNow } from './cells.js';
-import { Confirmation, type Draft, Failure, Filters, Login, sentence } from './forms.js';
-import { changeLogin, onLoginChange } from './logins.js';
-import { LOGIN_NEEDED, useView, type ViewState } from './requests.js';
-import { forgetRoute, hrefOf, installShortcuts, SECTIONS, useRoute } from './routes.js';
+import type { Action, ActionReply, Filter, Route, Session } from '../protocol.ts';
+import { BlockView, NoticeView } from './blocks.tsx';
+import { Buttons, Page, spanText, TextView, timeText, useNow } from './cells.tsx';
+import { Confirmation, type Draft, Failure, Filters, Login, sentence } from './forms.tsx';
+import { changeLogin, onLoginChange } from './logins.ts';
+import { LOGIN_NEEDED, useView, type ViewState } from './requests.ts';
+import { forgetRoute, hrefOf, installShortcuts, SECTIONS, useRoute } from './routes.ts';
 
 const THEMES = ['system', 'light', 'dark'] as const;
 /** For a request that the member's origin check has refused. The page and the API have the same origin in the browser. */

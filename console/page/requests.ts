@@ -1,7 +1,7 @@
 /** Calls the console's API, and keeps the current screen up to date. */
 import { useLayoutEffect, useState } from 'preact/hooks';
-import type { Route, Screen, Session, ViewReply } from '../protocol.js';
-import { hrefOf, setViewer } from './routes.js';
+import type { Route, Screen, Session, ViewReply } from '../protocol.ts';
+import { hrefOf, setViewer } from './routes.ts';
 
 const REFRESH_MS = 2_000;
 /** How often a screen with a longer refresh interval checks the login and the leader. */

@@ -1,6 +1,6 @@
 /** Keeps the current screen and its filters in the URL, so that every state of the console has a link. */
 import { useLayoutEffect, useState } from 'preact/hooks';
-import type { Route } from '../protocol.js';
+import type { Route } from '../protocol.ts';
 
 /** The entries of the navigation: the screen, its label, the key that opens it after `g`, and the screen of its details. */
 export const SECTIONS = [

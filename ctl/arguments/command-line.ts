@@ -1,10 +1,10 @@
 /** Parses a command line into a command, its arguments and its options. Options may appear anywhere. */
 import { closestMatch } from 'leven';
-import { usageError } from '../core/failure.js';
-import { ParsedOptions, type Values } from '../core/options.js';
-import { globalOptions, namespaceOption, watchOption } from '../spec/global-options.js';
-import type { CommandSpec, OptionSpec } from '../spec/spec.js';
-import { OptionError, readTokens } from './tokens.js';
+import { usageError } from '../core/failure.ts';
+import { ParsedOptions, type Values } from '../core/options.ts';
+import { globalOptions, namespaceOption, watchOption } from '../spec/global-options.ts';
+import type { CommandSpec, OptionSpec } from '../spec/spec.ts';
+import { OptionError, readTokens } from './tokens.ts';
 
 export interface CommandLine {
   /** Undefined if the words match no command. */

@@ -1,7 +1,7 @@
 /** Computes shell completion candidates from the command table. */
-import type { Candidate } from '../inspect/names.js';
-import type { CommandSpec, OptionSpec } from '../spec/spec.js';
-import { guessCommandLine, optionsFor } from './command-line.js';
+import type { Candidate } from '../inspect/names.ts';
+import type { CommandSpec, OptionSpec } from '../spec/spec.ts';
+import { guessCommandLine, optionsFor } from './command-line.ts';
 
 export interface Wanted {
   readonly candidates: readonly Candidate[];

@@ -1,9 +1,9 @@
 /** Renders help texts from the command table. */
-import { type Column, grid } from '../output/grid.js';
-import { globalOptions } from '../spec/global-options.js';
-import type { Group } from '../spec/commands.js';
-import type { CommandSpec, OptionSpec } from '../spec/spec.js';
-import { optionsFor } from './command-line.js';
+import { type Column, grid } from '../output/grid.ts';
+import { globalOptions } from '../spec/global-options.ts';
+import type { Group } from '../spec/commands.ts';
+import type { CommandSpec, OptionSpec } from '../spec/spec.ts';
+import { optionsFor } from './command-line.ts';
 
 const INTRODUCTION = `quoratectl inspects and administers a Quorate or etcd cluster.
 

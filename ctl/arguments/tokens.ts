@@ -1,8 +1,8 @@
 /** Splits a command line into options and positional words with `parseArgs`. */
 import { parseArgs } from 'node:util';
-import { parseBoolean } from '#common/flag-values.js';
-import type { Values } from '../core/options.js';
-import type { OptionSpec } from '../spec/spec.js';
+import { parseBoolean } from '../../common/flag-values.ts';
+import type { Values } from '../core/options.ts';
+import type { OptionSpec } from '../spec/spec.ts';
 
 export interface Tokens {
   readonly positionals: readonly { readonly index: number; readonly value: string }[];

@@ -1,14 +1,14 @@
 /** The `auth`, `user` and `role` commands. */
-import type { Access, Permission } from '@quorate/client';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { splitLogin } from '#common/connection-settings.js';
-import { decodeSavedSecret } from '#common/saved-text.js';
-import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, writtenRangeFrom } from '../inspect/ranges.js';
-import { Failure, toFailure, ignore, usageError } from '../core/failure.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonBytes, formatBytes } from '../output/text.js';
-import { doneView, listView, type View } from '../output/view.js';
-import type { Call, Command } from './command.js';
+import type { Access, Permission } from '../../client/index.ts';
+import { AuthDefinition } from '../../proto/gen/etcd/auth.ts';
+import { splitLogin } from '../../common/connection-settings.ts';
+import { decodeSavedSecret } from '../../common/saved-text.ts';
+import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, writtenRangeFrom } from '../inspect/ranges.ts';
+import { Failure, toFailure, ignore, usageError } from '../core/failure.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { jsonBytes, formatBytes } from '../output/text.ts';
+import { doneView, listView, type View } from '../output/view.ts';
+import type { Call, Command } from './command.ts';
 
 type Keys = Pick<Permission, 'key' | 'rangeEnd'>;
 

@@ -1,13 +1,13 @@
 /** The `backup` commands. */
 import { spawn } from 'node:child_process';
-import { checkBackup, isStandardStream, saveBackup } from '../inspect/backup-file.js';
-import { chooseBackupSource } from '../inspect/backup-source.js';
-import { Failure } from '../core/failure.js';
-import { oneLine } from '#common/control-characters.js';
-import { formatSize } from '../output/text.js';
-import { doneView } from '../output/view.js';
-import type { Command } from './command.js';
-import { serverCommand } from './server-command.js';
+import { fileURLToPath } from 'node:url';
+import { checkBackup, isStandardStream, saveBackup } from '../inspect/backup-file.ts';
+import { chooseBackupSource } from '../inspect/backup-source.ts';
+import { Failure } from '../core/failure.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { formatSize } from '../output/text.ts';
+import { doneView } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 export const save: Command = async ({ args, opts, output, cluster, host, signal }) => {
   const [path = ''] = args;
@@ -35,13 +35,12 @@ export const check: Command = async ({ args, signal }) => {
 
 /** Runs `quorate restore`, because only the server knows the format of a data directory. */
 export const restore: Command = async ({ rest }) => {
-  const [program, ...first] = serverCommand();
-  const child = spawn(program, [...first, 'restore', ...rest], { stdio: 'inherit' });
+  const server = fileURLToPath(new URL('../../server/quorate.cts', import.meta.url));
+  const child = spawn(process.execPath, [server, 'restore', ...rest], { stdio: 'inherit' });
   return new Promise((resolve, reject) => {
-    child.once('error', (error) => {
-      const hint = 'it is part of the quorate package, and must be on the PATH';
-      reject(new Failure('failed', `cannot start the quorate command: ${error.message}`, { hint, cause: error }));
-    });
+    child.once('error', (error) =>
+      reject(new Failure('failed', `cannot start the quorate command: ${error.message}`, { cause: error })),
+    );
     child.once('exit', (code) => resolve(code ?? 'interrupted'));
   });
 };

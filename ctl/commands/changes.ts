@@ -1,12 +1,12 @@
 /** The `watch` and `history` commands. */
-import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
-import { type Change, readHistory } from '../inspect/key-history.js';
-import { clientRange, rangeFrom } from '../inspect/ranges.js';
-import { Failure, usageError } from '../core/failure.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonBytes, formatBytes } from '../output/text.js';
-import { listView, type View } from '../output/view.js';
-import type { Command } from './command.js';
+import type { Revision, WatchBatch, WatchEvent } from '../../client/index.ts';
+import { type Change, readHistory } from '../inspect/key-history.ts';
+import { clientRange, rangeFrom } from '../inspect/ranges.ts';
+import { Failure, usageError } from '../core/failure.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { jsonBytes, formatBytes } from '../output/text.ts';
+import { listView, type View } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 /** Prints events until interrupted or until `--events` is reached. The watch resumes after outages. */
 export const watch: Command = async ({ args, opts, output, cluster, signal }) => {

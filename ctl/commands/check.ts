@@ -1,18 +1,18 @@
 /** `check load` and `check disk`: benchmarks with a pass or fail verdict. */
 import { randomUUID } from 'node:crypto';
-import { formatDuration } from '../core/duration.js';
-import { Failure, messageOf } from '../core/failure.js';
-import type { Finding } from '../inspect/doctor/finding.js';
-import { loadFindings, SYNC_MS } from '../inspect/doctor/load.js';
-import { collectClusterView } from '../inspect/doctor/collect.js';
-import type { Output } from '../output/output.js';
-import { oneLine } from '#common/control-characters.js';
-import { pluralize } from '../output/text.js';
-import type { View } from '../output/view.js';
-import { probeDisk } from '../probe/disk.js';
-import { applyLoad, type Load } from '../probe/load.js';
-import { timesText } from '../probe/times.js';
-import type { Command } from './command.js';
+import { formatDuration } from '../core/duration.ts';
+import { Failure, messageOf } from '../core/failure.ts';
+import type { Finding } from '../inspect/doctor/finding.ts';
+import { loadFindings, SYNC_MS } from '../inspect/doctor/load.ts';
+import { collectClusterView } from '../inspect/doctor/collect.ts';
+import type { Output } from '../output/output.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { pluralize } from '../output/text.ts';
+import type { View } from '../output/view.ts';
+import { probeDisk } from '../probe/disk.ts';
+import { applyLoad, type Load } from '../probe/load.ts';
+import { timesText } from '../probe/times.ts';
+import type { Command } from './command.ts';
 
 const loads: Readonly<Record<'s' | 'm' | 'l' | 'xl', Omit<Load, 'ms'>>> = {
   s: { perSecond: 150, writers: 50 },

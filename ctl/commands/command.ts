@@ -1,11 +1,11 @@
 /** The interface between run.ts and the individual commands. */
-import type { Cluster } from '../inspect/cluster.js';
-import type { Exit } from '../core/exit.js';
-import type { ParsedOptions } from '../core/options.js';
-import type { Host } from '../core/host.js';
-import type { Output } from '../output/output.js';
-import type { View } from '../output/view.js';
-import type { Settings } from '../settings/settings.js';
+import type { Cluster } from '../inspect/cluster.ts';
+import type { Exit } from '../core/exit.ts';
+import type { ParsedOptions } from '../core/options.ts';
+import type { Host } from '../core/host.ts';
+import type { Output } from '../output/output.ts';
+import type { View } from '../output/view.ts';
+import type { Settings } from '../settings/settings.ts';
 
 export interface Call {
   /** The positional arguments after the command's name. */

@@ -1,6 +1,6 @@
 /** The `completion` command, which prints a shell script that calls `quoratectl __complete`. */
-import { usageError } from '../core/failure.js';
-import type { Command } from './command.js';
+import { usageError } from '../core/failure.ts';
+import type { Command } from './command.ts';
 
 /** Completion scripts by shell. Names may contain any character, so each script quotes the words that it inserts. */
 const scripts: Readonly<Record<string, string>> = {

@@ -1,6 +1,6 @@
 /** The `context` commands, which manage named sets of connection settings. */
 import { resolve } from 'node:path';
-import { Failure, usageError } from '../core/failure.js';
+import { Failure, usageError } from '../core/failure.ts';
 import {
   type Context,
   checkContextName,
@@ -10,12 +10,12 @@ import {
   maskSecrets,
   readContexts,
   writeContexts,
-} from '../settings/contexts.js';
-import { flagOf } from '../settings/settings.js';
-import { suggest } from '../output/suggestion.js';
-import { oneLine } from '#common/control-characters.js';
-import { doneView, listView } from '../output/view.js';
-import type { Command } from './command.js';
+} from '../settings/contexts.ts';
+import { flagOf } from '../settings/settings.ts';
+import { suggest } from '../output/suggestion.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { doneView, listView } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 export const ls: Command = async ({ host, output }) => {
   const { current, byName } = await readContexts(contextsFile(host.environment));

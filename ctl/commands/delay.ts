@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { TIMER_MS_MAX } from '#common/clock.js';
+import { TIMER_MS_MAX } from '../../common/clock.ts';
 
 /** Waits for `ms`, which may exceed the longest delay of one timer. Rejects with an AbortError if `signal` aborts. */
 export async function delay(ms: number, signal: AbortSignal): Promise<void> {

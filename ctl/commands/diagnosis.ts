@@ -7,19 +7,19 @@ import {
   type MemberView,
   roleOf,
   termOf,
-} from '../inspect/doctor/cluster-view.js';
-import { formatConclusion, runChecks } from '../inspect/doctor/conclusion.js';
-import { countWarnings, type Finding, type Level } from '../inspect/doctor/finding.js';
-import { collectClusterView, type ExtraCheck } from '../inspect/doctor/collect.js';
-import { UNDIALABLE } from '../inspect/doctor/quorum.js';
-import { retentionText } from '../inspect/doctor/space.js';
-import { eventText, mergeEvents } from '../inspect/events.js';
-import { formatDuration } from '../core/duration.js';
-import { type Column, grid } from '../output/grid.js';
-import type { Color, Output } from '../output/output.js';
-import { oneLine } from '#common/control-characters.js';
-import { formatSize } from '../output/text.js';
-import type { Call, Command } from './command.js';
+} from '../inspect/doctor/cluster-view.ts';
+import { formatConclusion, runChecks } from '../inspect/doctor/conclusion.ts';
+import { countWarnings, type Finding, type Level } from '../inspect/doctor/finding.ts';
+import { collectClusterView, type ExtraCheck } from '../inspect/doctor/collect.ts';
+import { UNDIALABLE } from '../inspect/doctor/quorum.ts';
+import { retentionText } from '../inspect/doctor/space.ts';
+import { eventText, mergeEvents } from '../inspect/events.ts';
+import { formatDuration } from '../core/duration.ts';
+import { type Column, grid } from '../output/grid.ts';
+import type { Color, Output } from '../output/output.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { formatSize } from '../output/text.ts';
+import type { Call, Command } from './command.ts';
 
 const colors: Readonly<Record<Level, Color>> = {
   critical: 'red',

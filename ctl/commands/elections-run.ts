@@ -1,9 +1,9 @@
 /** `elections run`: runs a command during one term as the leader of an election. */
-import type { Client } from '@quorate/client';
-import { ignore, toFailure } from '../core/failure.js';
-import { isInUse, readGrantPage } from '../inspect/grants.js';
-import type { Command } from './command.js';
-import { type Holding, type HoldOptions, runHolding } from './run-holding.js';
+import type { Client } from '../../client/index.ts';
+import { ignore, toFailure } from '../core/failure.ts';
+import { isInUse, readGrantPage } from '../inspect/grants.ts';
+import type { Command } from './command.ts';
+import { type Holding, type HoldOptions, runHolding } from './run-holding.ts';
 
 export const run: Command = (call) => {
   const [name = ''] = call.args;

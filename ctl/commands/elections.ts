@@ -1,6 +1,6 @@
 /** The `elections` commands. */
-import type { Observation } from '@quorate/client';
-import type { Cluster } from '../inspect/cluster.js';
+import type { Observation } from '../../client/index.ts';
+import type { Cluster } from '../inspect/cluster.ts';
 import {
   ageText,
   emptyQueue,
@@ -9,18 +9,18 @@ import {
   queueJson,
   splitFullName,
   describeClient,
-} from '../inspect/grants.js';
-import { allAddresses, localReadNote } from '../inspect/members.js';
-import { readRenewals, type Renewal } from '../inspect/leases.js';
-import { failuresText, readFailingElections, type StuckWork } from '../inspect/stuck.js';
-import { Failure, ignore, ignoreUnimplemented } from '../core/failure.js';
-import type { Column } from '../output/grid.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonBytes, formatBytes } from '../output/text.js';
-import { listView, rawLines, type View } from '../output/view.js';
-import type { Command } from './command.js';
-import { forceRelease, queuesInUse, queueText, showEtcdQueue } from './locks.js';
-import { warnOfConflict, warnOfFullName } from './name-warnings.js';
+} from '../inspect/grants.ts';
+import { allAddresses, localReadNote } from '../inspect/members.ts';
+import { readRenewals, type Renewal } from '../inspect/leases.ts';
+import { failuresText, readFailingElections, type StuckWork } from '../inspect/stuck.ts';
+import { Failure, ignore, ignoreUnimplemented } from '../core/failure.ts';
+import type { Column } from '../output/grid.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { jsonBytes, formatBytes } from '../output/text.ts';
+import { listView, rawLines, type View } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { forceRelease, queuesInUse, queueText, showEtcdQueue } from './locks.ts';
+import { warnOfConflict, warnOfFullName } from './name-warnings.ts';
 
 /** An election, with its failures if its recent terms ended with an error. */
 type Election = Queue & { readonly failing?: StuckWork | undefined };

@@ -1,12 +1,12 @@
 /** The `events` command. */
-import { formatDuration } from '../core/duration.js';
-import { Failure } from '../core/failure.js';
-import { queryMembers } from '../inspect/doctor/query-members.js';
-import { eventGaps, eventText, type MergedEvent, mergeEvents } from '../inspect/events.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonBytes } from '../output/text.js';
-import { listView } from '../output/view.js';
-import type { Command } from './command.js';
+import { formatDuration } from '../core/duration.ts';
+import { Failure } from '../core/failure.ts';
+import { queryMembers } from '../inspect/doctor/query-members.ts';
+import { eventGaps, eventText, type MergedEvent, mergeEvents } from '../inspect/events.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { jsonBytes } from '../output/text.ts';
+import { listView } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 export const events: Command = async ({ opts, cluster, output }) => {
   const periodMs = opts.duration('since');

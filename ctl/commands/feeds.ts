@@ -1,11 +1,11 @@
 /** `feeds list`, `feeds show` and `feeds reset`. */
-import { feeds, feedStateText, resetFeed } from '../inspect/feeds.js';
-import { pairs } from '../output/grid.js';
-import { oneLine } from '#common/control-characters.js';
-import { pluralize } from '../output/text.js';
-import { doneView } from '../output/view.js';
-import type { Command } from './command.js';
-import { listCommand, namedCommand } from './recipes.js';
+import { feeds, feedStateText, resetFeed } from '../inspect/feeds.ts';
+import { pairs } from '../output/grid.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { pluralize } from '../output/text.ts';
+import { doneView } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { listCommand, namedCommand } from './recipes.ts';
 
 export const list: Command = listCommand(feeds, [
   { title: 'PREFIX', of: ({ prefix }) => prefix },

@@ -1,14 +1,14 @@
 /** The `ls` and `tree` commands, which show keys as directories separated by `/`. */
-import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
-import { type Child, childrenOf, listDir } from '../inspect/key-tree.js';
-import { type Found, readRange } from '../inspect/keys.js';
-import { localReadNote } from '../inspect/members.js';
-import { prefixRange } from '../inspect/ranges.js';
-import { oneLine } from '#common/control-characters.js';
-import { pluralize, jsonBytes, formatBytes } from '../output/text.js';
-import { listView, rawLines } from '../output/view.js';
-import type { Command } from './command.js';
-import { isLocal } from './keys.js';
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.ts';
+import { type Child, childrenOf, listDir } from '../inspect/key-tree.ts';
+import { type Found, readRange } from '../inspect/keys.ts';
+import { localReadNote } from '../inspect/members.ts';
+import { prefixRange } from '../inspect/ranges.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { pluralize, jsonBytes, formatBytes } from '../output/text.ts';
+import { listView, rawLines } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { isLocal } from './keys.ts';
 
 export const ls: Command = async ({ args, opts, cluster }) => {
   const { admin } = await cluster();

@@ -1,12 +1,12 @@
 /** The `du` command, which shows the live and historical bytes per prefix. */
-import { usageError } from '../core/failure.js';
-import { readUsage, shareText, USAGE_GROUPS_MAX } from '../inspect/key-usage.js';
-import { localReadNote } from '../inspect/members.js';
-import { formatBytes, formatSize, jsonBytes, pluralize } from '../output/text.js';
-import { listView } from '../output/view.js';
-import type { Command } from './command.js';
-import { isLocal } from './keys.js';
-import { resourceText } from '../inspect/doctor/leaks.js';
+import { usageError } from '../core/failure.ts';
+import { readUsage, shareText, USAGE_GROUPS_MAX } from '../inspect/key-usage.ts';
+import { localReadNote } from '../inspect/members.ts';
+import { formatBytes, formatSize, jsonBytes, pluralize } from '../output/text.ts';
+import { listView } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { isLocal } from './keys.ts';
+import { resourceText } from '../inspect/doctor/leaks.ts';
 
 const DEFAULT_GROUPS = 20;
 const DEPTH_MAX = 100;

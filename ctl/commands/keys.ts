@@ -12,20 +12,20 @@ import {
   put as write,
   type PutResult,
   type Revision,
-} from '@quorate/client';
-import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '@quorate/proto/etcd/kv.js';
-import { formatId } from '#common/format.js';
-import { type Entry, type Found, type ReadOptions, readRange } from '../inspect/keys.js';
-import { localReadNote } from '../inspect/members.js';
-import { parseLeaseId } from '../inspect/leases.js';
-import { checkRangeOption, clientRange, isSingle, rangeFrom, writtenRangeFrom } from '../inspect/ranges.js';
-import { Failure, usageError } from '../core/failure.js';
-import { type ParsedOptions, wholeNumber } from '../core/options.js';
-import { escapeMultiline, oneLine } from '#common/control-characters.js';
-import { formatBytes, jsonText, pluralize } from '../output/text.js';
-import { listView, type View } from '../output/view.js';
-import type { Command } from './command.js';
-import { parseTxn } from './txn-script.js';
+} from '../../client/index.ts';
+import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '../../proto/gen/etcd/kv.ts';
+import { formatId } from '../../common/format.ts';
+import { type Entry, type Found, type ReadOptions, readRange } from '../inspect/keys.ts';
+import { localReadNote } from '../inspect/members.ts';
+import { parseLeaseId } from '../inspect/leases.ts';
+import { checkRangeOption, clientRange, isSingle, rangeFrom, writtenRangeFrom } from '../inspect/ranges.ts';
+import { Failure, usageError } from '../core/failure.ts';
+import { type ParsedOptions, wholeNumber } from '../core/options.ts';
+import { escapeMultiline, oneLine } from '../../common/control-characters.ts';
+import { formatBytes, jsonText, pluralize } from '../output/text.ts';
+import { listView, type View } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { parseTxn } from './txn-script.ts';
 
 const orders = { ascend: RangeRequest_SortOrder.ASCEND, descend: RangeRequest_SortOrder.DESCEND } as const;
 const targets = {

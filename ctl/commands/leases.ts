@@ -1,22 +1,22 @@
 /** The `leases` commands. */
-import { type Admin, type Client, leaseId, type Stream } from '@quorate/client';
-import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import { formatId } from '#common/format.js';
-import { delay } from './delay.js';
-import { UNNAMED_NOTE } from '../inspect/doctor/leaks.js';
-import { describeClient, listQueues } from '../inspect/grants.js';
-import { parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
-import { allAddresses } from '../inspect/members.js';
-import { formatDuration } from '../core/duration.js';
-import { Failure, toFailure, ignoreUnimplemented, usageError } from '../core/failure.js';
-import { wholeNumber } from '../core/options.js';
-import { CALLS_MAX, pipeline } from '../core/pipeline.js';
-import { pairs } from '../output/grid.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonBytes, formatBytes, pluralize } from '../output/text.js';
-import { doneView, listView } from '../output/view.js';
-import type { Call, Command } from './command.js';
-import { DiagnosisDefinition, type OwnedLeasesResponse } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { type Admin, type Client, leaseId, type Stream } from '../../client/index.ts';
+import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '../../proto/gen/etcd/lease.ts';
+import { formatId } from '../../common/format.ts';
+import { delay } from './delay.ts';
+import { UNNAMED_NOTE } from '../inspect/doctor/leaks.ts';
+import { describeClient, listQueues } from '../inspect/grants.ts';
+import { parseLeaseId, readRenewals, renewalText } from '../inspect/leases.ts';
+import { allAddresses } from '../inspect/members.ts';
+import { formatDuration } from '../core/duration.ts';
+import { Failure, toFailure, ignoreUnimplemented, usageError } from '../core/failure.ts';
+import { wholeNumber } from '../core/options.ts';
+import { CALLS_MAX, pipeline } from '../core/pipeline.ts';
+import { pairs } from '../output/grid.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { jsonBytes, formatBytes, pluralize } from '../output/text.ts';
+import { doneView, listView } from '../output/view.ts';
+import type { Call, Command } from './command.ts';
+import { DiagnosisDefinition, type OwnedLeasesResponse } from '../../proto/gen/quorate/v1/diagnosis.ts';
 
 interface LeaseInfo {
   readonly id: string;

@@ -1,7 +1,7 @@
 /** `locks run`: runs a command while holding a mutex. */
-import type { Grant } from '@quorate/client';
-import type { Command } from './command.js';
-import { type Holding, runHolding } from './run-holding.js';
+import type { Grant } from '../../client/index.ts';
+import type { Command } from './command.ts';
+import { type Holding, runHolding } from './run-holding.ts';
 
 export const run: Command = (call) => {
   const [name = ''] = call.args;

@@ -1,8 +1,8 @@
 /** `locks ls`, `locks show` and `locks force`. */
 import { hostname, userInfo } from 'node:os';
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { findDeadlocks, deadlockText } from '../inspect/deadlocks.js';
-import type { Cluster } from '../inspect/cluster.js';
+import { CoordinationDefinition } from '../../proto/gen/quorate/v1/coordination.ts';
+import { findDeadlocks, deadlockText } from '../inspect/deadlocks.ts';
+import type { Cluster } from '../inspect/cluster.ts';
 import {
   ageText,
   attemptJson,
@@ -18,18 +18,18 @@ import {
   readEtcdQueue,
   readGrants,
   remainingText,
-} from '../inspect/grants.js';
-import { allAddresses, localReadNote } from '../inspect/members.js';
-import { readRenewals, type Renewal, renewalText } from '../inspect/leases.js';
-import { singleKey } from '../inspect/ranges.js';
-import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
-import { type Column, grid, pairs } from '../output/grid.js';
-import { suggest } from '../output/suggestion.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonBytes, pluralize, formatBytes } from '../output/text.js';
-import { doneView, listView, type View } from '../output/view.js';
-import type { Call, Command } from './command.js';
-import { warnOfConflict } from './name-warnings.js';
+} from '../inspect/grants.ts';
+import { allAddresses, localReadNote } from '../inspect/members.ts';
+import { readRenewals, type Renewal, renewalText } from '../inspect/leases.ts';
+import { singleKey } from '../inspect/ranges.ts';
+import { Failure, ignoreUnimplemented, usageError } from '../core/failure.ts';
+import { type Column, grid, pairs } from '../output/grid.ts';
+import { suggest } from '../output/suggestion.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { jsonBytes, pluralize, formatBytes } from '../output/text.ts';
+import { doneView, listView, type View } from '../output/view.ts';
+import type { Call, Command } from './command.ts';
+import { warnOfConflict } from './name-warnings.ts';
 
 /** Lists the queues that have a holder or a waiter, and whose name starts with the command's PREFIX argument. */
 export async function queuesInUse({ args: [prefix = ''], opts, cluster }: Call) {

@@ -1,12 +1,12 @@
 /** The `health`, `alarms`, `compact` and `hashes` commands. */
-import type { Alarm } from '@quorate/client';
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { onlyLearnersFailure, requiredAddresses } from '../inspect/members.js';
-import { wholeNumber } from '../core/options.js';
-import { toFailure } from '../core/failure.js';
-import { formatDuration } from '../core/duration.js';
-import { doneView, listView } from '../output/view.js';
-import type { Command } from './command.js';
+import type { Alarm } from '../../client/index.ts';
+import { KVDefinition } from '../../proto/gen/etcd/kv.ts';
+import { onlyLearnersFailure, requiredAddresses } from '../inspect/members.ts';
+import { wholeNumber } from '../core/options.ts';
+import { toFailure } from '../core/failure.ts';
+import { formatDuration } from '../core/duration.ts';
+import { doneView, listView } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 const HEALTH_KEY = Buffer.from('health');
 

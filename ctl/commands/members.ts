@@ -1,13 +1,13 @@
 /** The `members` commands. */
-import { isQuorateError, type Member } from '@quorate/client';
-import { shellWord } from '#common/format.js';
-import type { ClusterAccess } from '../inspect/cluster.js';
-import { addressesOf, addressesToDial, findMember, memberLabel, nonVoterIds } from '../inspect/members.js';
-import { Failure, toFailure, usageError } from '../core/failure.js';
-import { suggest } from '../output/suggestion.js';
-import { oneLine } from '#common/control-characters.js';
-import { doneView, listView } from '../output/view.js';
-import type { Command } from './command.js';
+import { isQuorateError, type Member } from '../../client/index.ts';
+import { shellWord } from '../../common/format.ts';
+import type { ClusterAccess } from '../inspect/cluster.ts';
+import { addressesOf, addressesToDial, findMember, memberLabel, nonVoterIds } from '../inspect/members.ts';
+import { Failure, toFailure, usageError } from '../core/failure.ts';
+import { suggest } from '../output/suggestion.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { doneView, listView } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 /** Lists the members from one member's local state, so it works without a leader. */
 export const ls: Command = async ({ cluster }) => {

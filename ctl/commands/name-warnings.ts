@@ -2,12 +2,12 @@
  * Warns of a name that may select another lock than the user intends. The command keeps its meaning, because the name
  * may be intended, and other clients may hold the lock under it.
  */
-import type { Admin } from '@quorate/client';
-import { APPLICATION_KINDS, looksLikeFullName } from '#common/lock-names.js';
-import { type QueueKind, splitFullName } from '../inspect/grants.js';
-import { conflictText, isConflict, readEtcdUses, readNameUses, usesText } from '../inspect/name-conflicts.js';
-import { argumentsText } from '../output/suggestion.js';
-import type { Call } from './command.js';
+import type { Admin } from '../../client/index.ts';
+import { APPLICATION_KINDS, looksLikeFullName } from '../../common/lock-names.ts';
+import { type QueueKind, splitFullName } from '../inspect/grants.ts';
+import { conflictText, isConflict, readEtcdUses, readNameUses, usesText } from '../inspect/name-conflicts.ts';
+import { argumentsText } from '../output/suggestion.ts';
+import type { Call } from './command.ts';
 
 /** Warns if a command that adds `KIND/` to its argument has received a full name, as the lists print it. */
 export function warnOfFullName(call: Call, kind: QueueKind): void {

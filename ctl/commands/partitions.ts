@@ -1,13 +1,13 @@
 /** `partitions list`, `partitions show` and `partitions release`. */
-import { partitionsPrefix } from '#common/recipes/partitions.js';
-import { type OwnedPartition, partitionSets, type PartitionWorker, rangesText } from '../inspect/partitions.js';
-import { releaseOwner } from '../inspect/sets.js';
-import { Failure } from '../core/failure.js';
-import { wholeNumber } from '../core/options.js';
-import { type Column, grid, pairs } from '../output/grid.js';
-import { rawLines } from '../output/view.js';
-import type { Command } from './command.js';
-import { listCommand, namedCommand, releasedView, truncationNote } from './recipes.js';
+import { partitionsPrefix } from '../../common/recipes/partitions.ts';
+import { type OwnedPartition, partitionSets, type PartitionWorker, rangesText } from '../inspect/partitions.ts';
+import { releaseOwner } from '../inspect/sets.ts';
+import { Failure } from '../core/failure.ts';
+import { wholeNumber } from '../core/options.ts';
+import { type Column, grid, pairs } from '../output/grid.ts';
+import { rawLines } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { listCommand, namedCommand, releasedView, truncationNote } from './recipes.ts';
 
 export const list: Command = listCommand(partitionSets, [
   { title: 'PARTITIONS', of: ({ count }) => count },

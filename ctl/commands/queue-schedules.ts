@@ -1,18 +1,18 @@
 /** `queues schedules`, `queues trigger` and `queues unschedule`. */
-import { oneLine } from '#common/control-characters.js';
+import { oneLine } from '../../common/control-characters.ts';
 import {
   NO_CONSUMER_TEXT,
   type QueueScheduleInfo,
   readQueueSchedules,
   removeQueueSchedule,
   triggerQueueSchedule,
-} from '../inspect/queue-schedules.js';
-import { queues } from '../inspect/queues.js';
-import { timingText } from '../inspect/schedules.js';
-import type { Column } from '../output/grid.js';
-import { doneView, listView } from '../output/view.js';
-import type { Command } from './command.js';
-import { namedCommand } from './recipes.js';
+} from '../inspect/queue-schedules.ts';
+import { queues } from '../inspect/queues.ts';
+import { timingText } from '../inspect/schedules.ts';
+import type { Column } from '../output/grid.ts';
+import { doneView, listView } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { namedCommand } from './recipes.ts';
 
 const DEFAULT_LIMIT = 100;
 const pendingColumn: Column<QueueScheduleInfo> = { title: 'WAITS FOR A CONSUMER', of: ({ pendingJob }) => pendingJob };

@@ -1,5 +1,5 @@
 /** The `queues` commands, which show work queues and change their jobs. */
-import type { DeadLetter } from '@quorate/client';
+import type { DeadLetter } from '../../client/index.ts';
 import {
   type ErrorGroup,
   findJob,
@@ -8,8 +8,8 @@ import {
   type QueueConsumer,
   queueOf,
   readJobSource,
-} from '../inspect/jobs.js';
-import { cancelGroup, type GroupInfo, readGroup } from '../inspect/queue-groups.js';
+} from '../inspect/jobs.ts';
+import { cancelGroup, type GroupInfo, readGroup } from '../inspect/queue-groups.ts';
 import {
   type DeadLetterRepair,
   type QueueInfo,
@@ -18,16 +18,16 @@ import {
   readQueueDetails,
   removeQueue,
   repairDeadLetters,
-} from '../inspect/queues.js';
-import { formatDuration } from '../core/duration.js';
-import { Failure, usageError } from '../core/failure.js';
-import { type Column, grid, pairs } from '../output/grid.js';
-import { JOB_STATES } from '#common/recipes/queue.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonBytes, pluralize } from '../output/text.js';
-import { doneView, listView, rawLines } from '../output/view.js';
-import type { Command } from './command.js';
-import { listCommand, namedCommand, truncationNote } from './recipes.js';
+} from '../inspect/queues.ts';
+import { formatDuration } from '../core/duration.ts';
+import { Failure, usageError } from '../core/failure.ts';
+import { type Column, grid, pairs } from '../output/grid.ts';
+import { JOB_STATES } from '../../common/recipes/queue.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { jsonBytes, pluralize } from '../output/text.ts';
+import { doneView, listView, rawLines } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { listCommand, namedCommand, truncationNote } from './recipes.ts';
 
 const STATS = ['ready', 'delayed', 'active', 'dead', 'consumers'] as const;
 const DEFAULT_LIMIT = 100;

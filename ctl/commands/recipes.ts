@@ -1,10 +1,10 @@
 /** The parts that the `services`, `partitions`, `work-sets`, `queues` and `feeds` commands share. */
-import { listRecipe, type Recipe, type Scope, withRecipe } from '../inspect/recipes.js';
-import type { Column } from '../output/grid.js';
-import { oneLine } from '#common/control-characters.js';
-import { pluralize } from '../output/text.js';
-import { doneView, listView, type View } from '../output/view.js';
-import type { Call, Command } from './command.js';
+import { listRecipe, type Recipe, type Scope, withRecipe } from '../inspect/recipes.ts';
+import type { Column } from '../output/grid.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { pluralize } from '../output/text.ts';
+import { doneView, listView, type View } from '../output/view.ts';
+import type { Call, Command } from './command.ts';
 
 /** Creates the `list` command of a recipe. `columns` follow the column with the name. */
 export function listCommand<Info extends { readonly name: string }>(

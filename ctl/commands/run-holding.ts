@@ -10,14 +10,14 @@ import {
   type Lease,
   type LeaseGrantOptions,
   whenHeld,
-} from '@quorate/client';
-import type { Exit } from '../core/exit.js';
-import { toFailure } from '../core/failure.js';
-import { exitCodeOf, runExitCodes, signalCode } from '../supervisor/exit-code.js';
-import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.js';
-import { onForwardedSignal } from '../supervisor/hangup.js';
-import type { Call } from './command.js';
-import { warnOfFullName, warnOfOtherKinds } from './name-warnings.js';
+} from '../../client/index.ts';
+import type { Exit } from '../core/exit.ts';
+import { toFailure } from '../core/failure.ts';
+import { exitCodeOf, runExitCodes, signalCode } from '../supervisor/exit-code.ts';
+import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.ts';
+import { onForwardedSignal } from '../supervisor/hangup.ts';
+import type { Call } from './command.ts';
+import { warnOfFullName, warnOfOtherKinds } from './name-warnings.ts';
 
 const TTL_MS = 15_000;
 const TTL_MS_MIN = 2_000;

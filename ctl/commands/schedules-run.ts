@@ -1,12 +1,12 @@
 /** `cron run`: runs a command on a cron schedule, each time on one of the machines that run this command. */
 import { once } from 'node:events';
-import type { Timing } from '@quorate/client';
-import { exitCodeOf, signalCode } from '../supervisor/exit-code.js';
-import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.js';
-import { usageError } from '../core/failure.js';
-import { onForwardedSignal } from '../supervisor/hangup.js';
-import type { Call, Command } from './command.js';
-import { warnOfFullName } from './name-warnings.js';
+import type { Timing } from '../../client/index.ts';
+import { exitCodeOf, signalCode } from '../supervisor/exit-code.ts';
+import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.ts';
+import { usageError } from '../core/failure.ts';
+import { onForwardedSignal } from '../supervisor/hangup.ts';
+import type { Call, Command } from './command.ts';
+import { warnOfFullName } from './name-warnings.ts';
 
 /** A cron run's lease TTL, used to time SIGTERM and SIGKILL if renewals fail. Must match client/recipes/cron/perform.ts. */
 const TTL_MS = 10_000;

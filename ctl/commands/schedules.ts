@@ -1,5 +1,5 @@
 /** `cron ls`, `cron history`, `cron trigger` and `cron rm`. */
-import type { PastRun } from '@quorate/client';
+import type { PastRun } from '../../client/index.ts';
 import {
   type CurrentRun,
   displayedState,
@@ -9,14 +9,14 @@ import {
   pendingText,
   readCurrentRun,
   timingText,
-} from '../inspect/schedules.js';
-import { formatDuration } from '../core/duration.js';
-import { Failure } from '../core/failure.js';
-import type { Column } from '../output/grid.js';
-import { oneLine } from '#common/control-characters.js';
-import { pluralize } from '../output/text.js';
-import { doneView, listView } from '../output/view.js';
-import type { Command } from './command.js';
+} from '../inspect/schedules.ts';
+import { formatDuration } from '../core/duration.ts';
+import { Failure } from '../core/failure.ts';
+import type { Column } from '../output/grid.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { pluralize } from '../output/text.ts';
+import { doneView, listView } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 const columns: readonly Column<ListedSchedule>[] = [
   { title: 'NAME', of: ({ name }) => name },

@@ -1,9 +1,9 @@
 /** `services list`, `services show` and `services drain`. */
-import { drainInstance, type ServiceInfo, services } from '../inspect/services.js';
-import { oneLine } from '#common/control-characters.js';
-import { doneView, listView } from '../output/view.js';
-import type { Command } from './command.js';
-import { listCommand, namedCommand, truncationNote } from './recipes.js';
+import { drainInstance, type ServiceInfo, services } from '../inspect/services.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { doneView, listView } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { listCommand, namedCommand, truncationNote } from './recipes.ts';
 
 export const list: Command = listCommand(
   services,

@@ -1,22 +1,22 @@
 /** The `top` command, which shows request rates and latencies per member. */
-import type { MemberReport } from '@quorate/client';
-import { delay } from './delay.js';
-import type { Cluster } from '../inspect/cluster.js';
-import { formatDuration } from '../core/duration.js';
-import { messageOf } from '../core/failure.js';
-import { queryMembers } from '../inspect/doctor/query-members.js';
-import { isReachable, memberJson, type MemberView, roleOf } from '../inspect/doctor/cluster-view.js';
+import type { MemberReport } from '../../client/index.ts';
+import { delay } from './delay.ts';
+import type { Cluster } from '../inspect/cluster.ts';
+import { formatDuration } from '../core/duration.ts';
+import { messageOf } from '../core/failure.ts';
+import { queryMembers } from '../inspect/doctor/query-members.ts';
+import { isReachable, memberJson, type MemberView, roleOf } from '../inspect/doctor/cluster-view.ts';
 import {
   averageMs,
   type Requests,
   requestsBetween,
   type SharedRequests,
   sharedRequests,
-} from '../inspect/doctor/requests.js';
-import { type Column, grid } from '../output/grid.js';
-import { formatBytes } from '../output/text.js';
-import type { View } from '../output/view.js';
-import type { Command } from './command.js';
+} from '../inspect/doctor/requests.ts';
+import { type Column, grid } from '../output/grid.ts';
+import { formatBytes } from '../output/text.ts';
+import type { View } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 const INTERVAL_MS = 2_000;
 const BUSIEST = 10;

@@ -1,12 +1,12 @@
 /** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
-import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
-import { parseBoolean } from '#common/flag-values.js';
-import { formatId } from '#common/format.js';
-import { parseLeaseId } from '../inspect/leases.js';
-import { BOUNDLESS, checkRangeOption, keyAfter } from '../inspect/ranges.js';
-import { usageError } from '../core/failure.js';
-import { ParsedOptions } from '../core/options.js';
-import { splitWords, unquote } from './txn-strings.js';
+import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '../../client/index.ts';
+import { parseBoolean } from '../../common/flag-values.ts';
+import { formatId } from '../../common/format.ts';
+import { parseLeaseId } from '../inspect/leases.ts';
+import { BOUNDLESS, checkRangeOption, keyAfter } from '../inspect/ranges.ts';
+import { usageError } from '../core/failure.ts';
+import { ParsedOptions } from '../core/options.ts';
+import { splitWords, unquote } from './txn-strings.ts';
 
 interface Request {
   readonly flags: readonly string[];

@@ -2,12 +2,12 @@
  * Parses transaction scripts in etcdctl's format. Empty lines separate three parts: the conditions, the requests to run
  * if all conditions hold, and the requests to run otherwise.
  */
-import { cmp, type Condition, type Op, type Property, type Revision } from '@quorate/client';
-import { decodeSavedText } from '#common/saved-text.js';
-import { Failure, usageError } from '../core/failure.js';
-import { wholeNumber } from '../core/options.js';
-import { parseLease, parseRequest, requireKey } from './txn-request.js';
-import { DOUBLE_QUOTED, unquote } from './txn-strings.js';
+import { cmp, type Condition, type Op, type Property, type Revision } from '../../client/index.ts';
+import { decodeSavedText } from '../../common/saved-text.ts';
+import { Failure, usageError } from '../core/failure.ts';
+import { wholeNumber } from '../core/options.ts';
+import { parseLease, parseRequest, requireKey } from './txn-request.ts';
+import { DOUBLE_QUOTED, unquote } from './txn-strings.ts';
 
 export interface TxnScript {
   readonly conditions: readonly Condition[];

@@ -1,5 +1,5 @@
 /** Quoting in transaction scripts. etcdctl uses the string literals of Go, whose escapes can produce any byte. */
-import { usageError } from '../core/failure.js';
+import { usageError } from '../core/failure.ts';
 
 export const DOUBLE_QUOTED: string = String.raw`"(?:[^"\\]|\\.)*"`;
 

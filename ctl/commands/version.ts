@@ -1,7 +1,7 @@
 /** The `version` command. */
-import { ownVersion } from '#common/platform/package-root.js';
-import { doneView } from '../output/view.js';
-import type { Command } from './command.js';
+import { ownVersion } from '../../common/platform/package-root.ts';
+import { doneView } from '../output/view.ts';
+import type { Command } from './command.ts';
 
 export const version: Command = async () => {
   const own = ownVersion();

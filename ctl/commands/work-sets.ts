@@ -1,10 +1,10 @@
 /** `work-sets list`, `work-sets show` and `work-sets release`. */
-import { oneLine } from '#common/control-characters.js';
-import { ITEM_STATES } from '#common/recipes/item-state.js';
-import { workSetPrefix } from '#common/recipes/work-sets.js';
-import { Failure } from '../core/failure.js';
-import type { Scope } from '../inspect/recipes.js';
-import { releaseOwner } from '../inspect/sets.js';
+import { oneLine } from '../../common/control-characters.ts';
+import { ITEM_STATES } from '../../common/recipes/item-state.ts';
+import { workSetPrefix } from '../../common/recipes/work-sets.ts';
+import { Failure } from '../core/failure.ts';
+import type { Scope } from '../inspect/recipes.ts';
+import { releaseOwner } from '../inspect/sets.ts';
 import {
   type ItemInfo,
   shownKey,
@@ -14,12 +14,12 @@ import {
   workSetItem,
   workSets,
   type WorkSetWorker,
-} from '../inspect/work-sets.js';
-import { type Column, grid, pairs } from '../output/grid.js';
-import { jsonBytes } from '../output/text.js';
-import { doneView, rawLines, type View } from '../output/view.js';
-import type { Command } from './command.js';
-import { listCommand, namedCommand, releasedView } from './recipes.js';
+} from '../inspect/work-sets.ts';
+import { type Column, grid, pairs } from '../output/grid.ts';
+import { jsonBytes } from '../output/text.ts';
+import { doneView, rawLines, type View } from '../output/view.ts';
+import type { Command } from './command.ts';
+import { listCommand, namedCommand, releasedView } from './recipes.ts';
 
 export const list: Command = listCommand(workSets, [
   { title: 'PREFIX', of: ({ prefix }) => prefix },

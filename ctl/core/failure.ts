@@ -1,6 +1,6 @@
 /** The error type of commands, and the mapping from SDK errors to messages and exit codes. */
-import type { ErrorCode } from '@quorate/client';
-import type { Exit } from './exit.js';
+import type { ErrorCode } from '../../client/index.ts';
+import type { Exit } from './exit.ts';
 
 export interface FailureOptions {
   /** A stable identifier for JSON output. Default: the name of the exit status. */

@@ -1,6 +1,6 @@
 /** Typed access to a command's options. An invalid value throws a usage error that quotes it. */
-import { parseDuration } from '#common/flag-values.js';
-import { usageError } from './failure.js';
+import { parseDuration } from '../../common/flag-values.ts';
+import { usageError } from './failure.ts';
 
 export type Values = ReadonlyMap<string, string | boolean>;
 

@@ -5,13 +5,13 @@ import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createGzip } from 'node:zlib';
-import type { Backup } from '@quorate/client';
-import { decompressed, openSource } from '#common/platform/backup-stream.js';
-import { replaceFileWith } from '#common/platform/replace-file.js';
-import { exitCodes } from '../core/exit.js';
-import { Failure, usageError } from '../core/failure.js';
-import type { Host } from '../core/host.js';
-import { type BackupInfo, BackupVerifier } from './backup-format.js';
+import type { Backup } from '../../client/index.ts';
+import { decompressed, openSource } from '../../common/platform/backup-stream.ts';
+import { replaceFileWith } from '../../common/platform/replace-file.ts';
+import { exitCodes } from '../core/exit.ts';
+import { Failure, usageError } from '../core/failure.ts';
+import type { Host } from '../core/host.ts';
+import { type BackupInfo, BackupVerifier } from './backup-format.ts';
 
 const READER_POLL_MS = 50;
 /** Matches paths of open file descriptors, such as /dev/fd/3. They are written directly, not replaced by a rename. */

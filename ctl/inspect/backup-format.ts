@@ -1,7 +1,7 @@
 /** Verifies a backup while it streams: a bbolt database, followed by its SHA-256. */
 import { createHash } from 'node:crypto';
-import { BOLT_MAGIC, describeArchive, HASH_BYTES, HEAD_BYTES, isBareDatabase } from '#common/backup-format.js';
-import { Failure } from '../core/failure.js';
+import { BOLT_MAGIC, describeArchive, HASH_BYTES, HEAD_BYTES, isBareDatabase } from '../../common/backup-format.ts';
+import { Failure } from '../core/failure.ts';
 
 /** Offsets in bbolt's first page. */
 const META = { magic: 16, pageBytes: 24, pages: 56, end: 64 } as const;

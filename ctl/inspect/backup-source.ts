@@ -1,8 +1,8 @@
 /** Chooses the member to back up. It relies only on etcd's API, so it also protects backups of etcd. */
-import type { Admin, MemberStatus } from '@quorate/client';
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { formatDuration } from '../core/duration.js';
-import { Failure, toFailure } from '../core/failure.js';
+import type { Admin, MemberStatus } from '../../client/index.ts';
+import { KVDefinition } from '../../proto/gen/etcd/kv.ts';
+import { formatDuration } from '../core/duration.ts';
+import { Failure, toFailure } from '../core/failure.ts';
 
 export interface BackupSource {
   readonly endpoint: string;

@@ -1,12 +1,12 @@
 /** A command's access to the cluster: an admin client, which connects even without a leader, and full SDK clients. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
-import { toFailure } from '../core/failure.js';
-import type { Host } from '../core/host.js';
-import { oneLine } from '#common/control-characters.js';
-import { CALLS_MAX } from '../core/pipeline.js';
-import type { Settings } from '../settings/settings.js';
-import { type Target, resolveTarget } from './target.js';
+import { type Admin, type AdminClient, type Client, connect, createAdmin } from '../../client/index.ts';
+import { toFailure } from '../core/failure.ts';
+import type { Host } from '../core/host.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { CALLS_MAX } from '../core/pipeline.ts';
+import type { Settings } from '../settings/settings.ts';
+import { type Target, resolveTarget } from './target.ts';
 
 /** How long an exiting command waits for the cluster to acknowledge that its clients have closed. */
 const CLOSE_MS = 2_000;

@@ -1,5 +1,5 @@
 /** Detects deadlocks as cycles in the wait-for graph of lock holders and waiters. */
-import { type QueueEntry, type Queue, describeClient } from './grants.js';
+import { type QueueEntry, type Queue, describeClient } from './grants.ts';
 
 /** An edge of the wait-for graph: `who` waits for a lock that the next client in the cycle holds. */
 export interface WaitEdge {

@@ -1,8 +1,8 @@
 /** Merges the event logs of the members into one history of the cluster, in which each event appears once. */
-import type { ClusterEvent } from '@quorate/client';
-import { formatBytes } from '../output/text.js';
-import { isReachable, type MemberView } from './doctor/cluster-view.js';
-import { EVENTS_MAX } from './doctor/relay.js';
+import type { ClusterEvent } from '../../client/index.ts';
+import { formatBytes } from '../output/text.ts';
+import { isReachable, type MemberView } from './doctor/cluster-view.ts';
+import { EVENTS_MAX } from './doctor/relay.ts';
 
 export interface MergedEvent extends Omit<ClusterEvent, 'number'> {
   /** Unique in one result. It stays the same while the first of `members` runs. */

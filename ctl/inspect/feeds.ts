@@ -1,14 +1,14 @@
 /** Reads and resets change feeds. A feed has the key `feed/NAME/cursor`, and its active consumer holds the lock `feed/NAME`. */
-import { isQuorateError } from '@quorate/client';
-import { cursorKey, decodeCursor, feedLock } from '#common/recipes/feed.js';
-import { FEED_LAYOUT } from '#common/recipes/layouts.js';
-import { formatDuration } from '../core/duration.js';
-import { ignoreUnimplemented } from '../core/failure.js';
-import { describeClient, readGrants } from './grants.js';
-import { readRange } from './keys.js';
-import { singleKey } from './ranges.js';
-import type { Recipe, Scope } from './recipes.js';
-import { readStuckWork } from './stuck.js';
+import { isQuorateError } from '../../client/index.ts';
+import { cursorKey, decodeCursor, feedLock } from '../../common/recipes/feed.ts';
+import { FEED_LAYOUT } from '../../common/recipes/layouts.ts';
+import { formatDuration } from '../core/duration.ts';
+import { ignoreUnimplemented } from '../core/failure.ts';
+import { describeClient, readGrants } from './grants.ts';
+import { readRange } from './keys.ts';
+import { singleKey } from './ranges.ts';
+import type { Recipe, Scope } from './recipes.ts';
+import { readStuckWork } from './stuck.ts';
 
 export interface FeedInfo {
   readonly name: string;

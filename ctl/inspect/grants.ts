@@ -1,20 +1,20 @@
 /** Reads locks, semaphores and elections. Members store each as a named queue of holders and waiters. */
-import type { Admin } from '@quorate/client';
+import type { Admin } from '../../client/index.ts';
 import {
   CoordinationDefinition,
   type GrantDescribeRequest,
   type GrantEntry,
   GrantOrder,
   type GrantQueue,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import { formatId } from '#common/format.js';
-import { isRestAlias } from '#common/lock-names.js';
-import { formatDuration } from '../core/duration.js';
-import { ignore } from '../core/failure.js';
-import { jsonBytes, formatBytes, tryDecodeUtf8 } from '../output/text.js';
-import type { ClusterAccess } from './cluster.js';
-import { type Entry, type ReadOptions, readRange } from './keys.js';
-import { keyAfter, prefixRange, singleKey, type WireRange } from './ranges.js';
+} from '../../proto/gen/quorate/v1/coordination.ts';
+import { formatId } from '../../common/format.ts';
+import { isRestAlias } from '../../common/lock-names.ts';
+import { formatDuration } from '../core/duration.ts';
+import { ignore } from '../core/failure.ts';
+import { jsonBytes, formatBytes, tryDecodeUtf8 } from '../output/text.ts';
+import type { ClusterAccess } from './cluster.ts';
+import { type Entry, type ReadOptions, readRange } from './keys.ts';
+import { keyAfter, prefixRange, singleKey, type WireRange } from './ranges.ts';
 
 /** The SDK stores a lock as `KIND/NAME`, so that equal names of different kinds do not collide. */
 export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron', 'once', 'feed'] as const;

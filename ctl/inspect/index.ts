@@ -1,12 +1,12 @@
 /** The part of quoratectl that the web console uses: views of a cluster, with their errors and text formats. */
-export { escapeMultiline, oneLine } from '#common/control-characters.js';
-export { clientNameIn, shortClientName } from '#common/client-name.js';
-export { formatId } from '#common/format.js';
-export { queueKeys } from '#common/recipes/queue.js';
-export { formatDuration } from '../core/duration.js';
-export type { Exit } from '../core/exit.js';
-export { Failure, toFailure, ignore, usageError } from '../core/failure.js';
-export { wholeNumber } from '../core/options.js';
+export { escapeMultiline, oneLine } from '../../common/control-characters.ts';
+export { clientNameIn, shortClientName } from '../../common/client-name.ts';
+export { formatId } from '../../common/format.ts';
+export { queueKeys } from '../../common/recipes/queue.ts';
+export { formatDuration } from '../core/duration.ts';
+export type { Exit } from '../core/exit.ts';
+export { Failure, toFailure, ignore, usageError } from '../core/failure.ts';
+export { wholeNumber } from '../core/options.ts';
 export {
   encodeName,
   formatBytes,
@@ -14,17 +14,17 @@ export {
   jsonText,
   pluralize,
   tryDecodeUtf8,
-} from '../output/text.js';
-export type { ClusterAccess } from './cluster.js';
-export { type Deadlock, deadlockText, findDeadlocks } from './deadlocks.js';
-export { appliedOf, type ClusterView, isReachable, leaderOf, type MemberView, roleOf } from './doctor/cluster-view.js';
-export { clusterFindings } from './doctor/clusters.js';
-export { collectClusterView } from './doctor/collect.js';
-export { runChecks, summarizeMembers } from './doctor/conclusion.js';
-export type { Finding, Subject } from './doctor/finding.js';
-export { collectedMembers, SILENCE_MS } from './doctor/relay.js';
-export { eventGaps, eventText, type MergedEvent, mergeEvents } from './events.js';
-export { type FeedInfo, feeds, feedStateText } from './feeds.js';
+} from '../output/text.ts';
+export type { ClusterAccess } from './cluster.ts';
+export { type Deadlock, deadlockText, findDeadlocks } from './deadlocks.ts';
+export { appliedOf, type ClusterView, isReachable, leaderOf, type MemberView, roleOf } from './doctor/cluster-view.ts';
+export { clusterFindings } from './doctor/clusters.ts';
+export { collectClusterView } from './doctor/collect.ts';
+export { runChecks, summarizeMembers } from './doctor/conclusion.ts';
+export type { Finding, Subject } from './doctor/finding.ts';
+export { collectedMembers, SILENCE_MS } from './doctor/relay.ts';
+export { eventGaps, eventText, type MergedEvent, mergeEvents } from './events.ts';
+export { type FeedInfo, feeds, feedStateText } from './feeds.ts';
 export {
   ageText,
   describeClient,
@@ -38,23 +38,23 @@ export {
   readContendedQueues,
   readGrantPage,
   splitFullName,
-} from './grants.js';
-export { findJob, jobIdOfKey, type JobInfo, payloadText, queueOf, readJobSource } from './jobs.js';
-export { type Change, readHistory } from './key-history.js';
-export { listDir } from './key-tree.js';
-export { type Group, readUsage, shareText, type Size } from './key-usage.js';
-export { type Entry, readRange } from './keys.js';
-export { parseLeaseId } from './leases.js';
-export { findMember } from './members.js';
-export { partitionSets, rangesText } from './partitions.js';
-export { cancelGroup, type GroupInfo, readGroup } from './queue-groups.js';
+} from './grants.ts';
+export { findJob, jobIdOfKey, type JobInfo, payloadText, queueOf, readJobSource } from './jobs.ts';
+export { type Change, readHistory } from './key-history.ts';
+export { listDir } from './key-tree.ts';
+export { type Group, readUsage, shareText, type Size } from './key-usage.ts';
+export { type Entry, readRange } from './keys.ts';
+export { parseLeaseId } from './leases.ts';
+export { findMember } from './members.ts';
+export { partitionSets, rangesText } from './partitions.ts';
+export { cancelGroup, type GroupInfo, readGroup } from './queue-groups.ts';
 export {
   type QueueScheduleInfo,
   NO_CONSUMER_TEXT,
   readQueueSchedules,
   removeQueueSchedule,
   triggerQueueSchedule,
-} from './queue-schedules.js';
+} from './queue-schedules.ts';
 export {
   type DeadLetterRepair,
   type QueueDetails,
@@ -63,9 +63,9 @@ export {
   readDeadLetters,
   readQueueDetails,
   repairDeadLetters,
-} from './queues.js';
-export { prefixRange, singleKey } from './ranges.js';
-export { listRecipe, type Recipe, type Scope, splitRecipeName, withRecipe } from './recipes.js';
+} from './queues.ts';
+export { prefixRange, singleKey } from './ranges.ts';
+export { listRecipe, type Recipe, type Scope, splitRecipeName, withRecipe } from './recipes.ts';
 export {
   displayedState,
   isUnattended,
@@ -75,13 +75,13 @@ export {
   readCurrentRun,
   readSchedulePage,
   timingText,
-} from './schedules.js';
-export { type ServiceInfo, services } from './services.js';
-export { failuresText, readFailingElections } from './stuck.js';
-export { ITEM_STATES } from '#common/recipes/item-state.js';
-export { FAILURES, OWNERS } from '#common/recipes/sets.js';
-export { keyOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
-export { type ItemPage, readItemPage } from './work-set-page.js';
+} from './schedules.ts';
+export { type ServiceInfo, services } from './services.ts';
+export { failuresText, readFailingElections } from './stuck.ts';
+export { ITEM_STATES } from '../../common/recipes/item-state.ts';
+export { FAILURES, OWNERS } from '../../common/recipes/sets.ts';
+export { keyOfItemId, workSetPrefix } from '../../common/recipes/work-sets.ts';
+export { type ItemPage, readItemPage } from './work-set-page.ts';
 export {
   type ItemInfo,
   type WorkSetDetails,
@@ -90,4 +90,4 @@ export {
   waitText,
   workSetDetails,
   workSets,
-} from './work-sets.js';
+} from './work-sets.ts';

@@ -1,7 +1,7 @@
 /** Reads the jobs of a work queue: what runs, what waits and why, and the errors of its dead letters. */
-import type { Queue, StandardSchema } from '@quorate/client';
-import { isName } from '#common/recipes/fields.js';
-import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, parseCount } from '#common/recipes/queue-groups.js';
+import type { Queue, StandardSchema } from '../../client/index.ts';
+import { isName } from '../../common/recipes/fields.ts';
+import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, parseCount } from '../../common/recipes/queue-groups.ts';
 import {
   decodeConsumer,
   ERROR_LENGTH_MAX,
@@ -12,13 +12,13 @@ import {
   slotOf,
   type StoredJob,
   tryDecodeJob,
-} from '#common/recipes/queue.js';
-import { usageError } from '../core/failure.js';
-import { formatBytes, formatSize, pluralize, tryDecodeUtf8 } from '../output/text.js';
-import { type Entry, readRange } from './keys.js';
-import { BOUNDLESS, keyAfter, prefixRange, singleKey } from './ranges.js';
-import { readUnder, type Scope } from './recipes.js';
-import { readRevisionAges } from './stuck.js';
+} from '../../common/recipes/queue.ts';
+import { usageError } from '../core/failure.ts';
+import { formatBytes, formatSize, pluralize, tryDecodeUtf8 } from '../output/text.ts';
+import { type Entry, readRange } from './keys.ts';
+import { BOUNDLESS, keyAfter, prefixRange, singleKey } from './ranges.ts';
+import { readUnder, type Scope } from './recipes.ts';
+import { readRevisionAges } from './stuck.ts';
 
 export interface QueueConsumer {
   /** The name of the consumer's client. */

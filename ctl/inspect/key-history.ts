@@ -2,13 +2,13 @@
  * Reads a key's history, including deletions, from a member's index. With etcd, it watches the key from
  * the oldest revision, which replays the history of all keys.
  */
-import type { Admin, Stream } from '@quorate/client';
-import { type Event, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import { WatchDefinition, WatchRequest, type WatchResponse } from '@quorate/proto/etcd/watch.js';
-import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { Failure, ignoreUnimplemented } from '../core/failure.js';
-import { Entry, readRange } from './keys.js';
-import { singleKey } from './ranges.js';
+import type { Admin, Stream } from '../../client/index.ts';
+import { type Event, Event_DeleteCause, Event_EventType } from '../../proto/gen/etcd/mvcc.ts';
+import { WatchDefinition, WatchRequest, type WatchResponse } from '../../proto/gen/etcd/watch.ts';
+import { KeyspaceDefinition } from '../../proto/gen/quorate/v1/keyspace.ts';
+import { Failure, ignoreUnimplemented } from '../core/failure.ts';
+import { Entry, readRange } from './keys.ts';
+import { singleKey } from './ranges.ts';
 
 export interface Change {
   readonly kind: 'put' | 'delete';

@@ -1,9 +1,9 @@
 /** Lists keys as directories separated by `/`. The keys of a large subdirectory are counted without being read. */
-import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { ignoreUnimplemented } from '../core/failure.js';
-import type { ClusterAccess } from './cluster.js';
-import { readRange } from './keys.js';
-import { endOfPrefix, keyAfter, prefixRange } from './ranges.js';
+import { KeyspaceDefinition } from '../../proto/gen/quorate/v1/keyspace.ts';
+import { ignoreUnimplemented } from '../core/failure.ts';
+import type { ClusterAccess } from './cluster.ts';
+import { readRange } from './keys.ts';
+import { endOfPrefix, keyAfter, prefixRange } from './ranges.ts';
 
 export interface Child {
   /** A full key, or a directory's prefix including its trailing slash. */

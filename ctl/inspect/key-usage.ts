@@ -1,7 +1,7 @@
 /** Measures the bytes per prefix. A member scans the keys in parts, and this file merges the results. */
-import { KeyspaceDefinition, PrefixUsage } from '@quorate/proto/quorate/v1/keyspace.js';
-import { Failure, ignoreUnimplemented } from '../core/failure.js';
-import type { ClusterAccess } from './cluster.js';
+import { KeyspaceDefinition, PrefixUsage } from '../../proto/gen/quorate/v1/keyspace.ts';
+import { Failure, ignoreUnimplemented } from '../core/failure.ts';
+import type { ClusterAccess } from './cluster.ts';
 
 /** Sizes are those that the quota counts. */
 export interface Size {

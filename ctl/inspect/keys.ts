@@ -1,10 +1,10 @@
 /** Reads keys with plain Range RPCs through the admin client. */
-import type { Admin } from '@quorate/client';
-import { KVDefinition, type RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
-import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { formatId } from '#common/format.js';
-import { jsonBytes } from '../output/text.js';
-import { inNamespace, keyAfter, type WireRange } from './ranges.js';
+import type { Admin } from '../../client/index.ts';
+import { KVDefinition, type RangeRequest, type RangeResponse } from '../../proto/gen/etcd/kv.ts';
+import type { KeyValue as WireKeyValue } from '../../proto/gen/etcd/mvcc.ts';
+import { formatId } from '../../common/format.ts';
+import { jsonBytes } from '../output/text.ts';
+import { inNamespace, keyAfter, type WireRange } from './ranges.ts';
 
 /** A key-value pair with the same JSON form as the SDK's `KeyValue`. */
 export class Entry {

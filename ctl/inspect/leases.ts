@@ -1,7 +1,7 @@
 /** Parses and formats lease IDs, and finds the clients that keep leases alive. */
-import type { Admin } from '@quorate/client';
-import { formatDuration } from '../core/duration.js';
-import { usageError } from '../core/failure.js';
+import type { Admin } from '../../client/index.ts';
+import { formatDuration } from '../core/duration.ts';
+import { usageError } from '../core/failure.ts';
 
 /** Parses a non-zero hexadecimal lease ID as the protocol's signed integer. Leading zeros are optional. */
 export function parseLeaseId(what: string, text: string): bigint {

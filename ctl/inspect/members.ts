@@ -1,9 +1,9 @@
 /** Resolves member names, IDs and client addresses. */
-import type { Admin, Member, MemberReport } from '@quorate/client';
-import { parseEndpoints } from '#common/endpoints.js';
-import { formatDuration } from '../core/duration.js';
-import { Failure, usageError } from '../core/failure.js';
-import type { ClusterAccess } from './cluster.js';
+import type { Admin, Member, MemberReport } from '../../client/index.ts';
+import { parseEndpoints } from '../../common/endpoints.ts';
+import { formatDuration } from '../core/duration.ts';
+import { Failure, usageError } from '../core/failure.ts';
+import type { ClusterAccess } from './cluster.ts';
 
 /**
  * Returns the IDs of the members that cannot vote. A new voter is a learner until it has caught up, which

@@ -1,10 +1,10 @@
 /** Finds names that are held as different kinds of lock, whose holders do not exclude each other. It needs no leader. */
-import type { Admin } from '@quorate/client';
-import { GrantOrder } from '@quorate/proto/quorate/v1/coordination.js';
-import { APPLICATION_KINDS } from '#common/lock-names.js';
-import { ignore } from '../core/failure.js';
-import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
-import { formatBytes } from '../output/text.js';
+import type { Admin } from '../../client/index.ts';
+import { GrantOrder } from '../../proto/gen/quorate/v1/coordination.ts';
+import { APPLICATION_KINDS } from '../../common/lock-names.ts';
+import { ignore } from '../core/failure.ts';
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.ts';
+import { formatBytes } from '../output/text.ts';
 import {
   describeClient,
   hasLease,
@@ -13,7 +13,7 @@ import {
   readEtcdQueue,
   readGrantPage,
   splitFullName,
-} from './grants.js';
+} from './grants.ts';
 
 /** How many locks `readNameConflicts` compares, starting with the longest-held. */
 const LOCKS_MAX = 1_000;

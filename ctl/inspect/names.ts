@@ -1,9 +1,9 @@
 /** Fetches names from the cluster for shell completion. */
-import type { Cluster } from './cluster.js';
-import { listDir } from './key-tree.js';
-import { ageText, listQueues, lockKinds, type Queue, describeClient } from './grants.js';
-import { listRecipe, readUnder, withRecipe } from './recipes.js';
-import { workSets } from './work-sets.js';
+import type { Cluster } from './cluster.ts';
+import { listDir } from './key-tree.ts';
+import { ageText, listQueues, lockKinds, type Queue, describeClient } from './grants.ts';
+import { listRecipe, readUnder, withRecipe } from './recipes.ts';
+import { workSets } from './work-sets.ts';
 
 /** A word that shell completion offers, with its description. */
 export interface Candidate {

@@ -1,11 +1,11 @@
 /** Finds the client namespaces that use a recipe: in a member's index, or else with a bounded scan of the keys. */
-import type { Admin } from '@quorate/client';
-import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { type KeyLayout, layoutPattern, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
-import { ignoreUnimplemented } from '../core/failure.js';
-import { tryDecodeUtf8 } from '../output/text.js';
-import { readRange } from './keys.js';
-import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange, type WireRange } from './ranges.js';
+import type { Admin } from '../../client/index.ts';
+import { KeyspaceDefinition } from '../../proto/gen/quorate/v1/keyspace.ts';
+import { type KeyLayout, layoutPattern, WORK_SET_LAYOUT } from '../../common/recipes/layouts.ts';
+import { ignoreUnimplemented } from '../core/failure.ts';
+import { tryDecodeUtf8 } from '../output/text.ts';
+import { readRange } from './keys.ts';
+import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange, type WireRange } from './ranges.ts';
 
 const SCAN_PAGE_KEYS = 1_000;
 const SCAN_PAGES_MAX = 50;

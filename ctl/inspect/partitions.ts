@@ -1,9 +1,9 @@
 /** Reads partitions, which are stored as `partitions/NAME/workers/LEASE` and `partitions/NAME/owners/INDEX`. */
-import { PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
-import { parseOwnerKey, partitionsPrefix } from '#common/recipes/partitions.js';
-import { OWNERS } from '#common/recipes/sets.js';
-import type { Recipe } from './recipes.js';
-import { readSetKeys, type SetWorker } from './sets.js';
+import { PARTITIONS_LAYOUT } from '../../common/recipes/layouts.ts';
+import { parseOwnerKey, partitionsPrefix } from '../../common/recipes/partitions.ts';
+import { OWNERS } from '../../common/recipes/sets.ts';
+import type { Recipe } from './recipes.ts';
+import { readSetKeys, type SetWorker } from './sets.ts';
 
 export interface OwnedPartition {
   readonly index: number;

@@ -1,8 +1,8 @@
 /** Reads the groups of a work queue. It lists their keys and counts their jobs in the member's index. */
-import type { QueueStats } from '@quorate/client';
-import { groupOfId } from '#common/recipes/queue-groups.js';
-import { queueKeys } from '#common/recipes/queue.js';
-import { Failure } from '../core/failure.js';
+import type { QueueStats } from '../../client/index.ts';
+import { groupOfId } from '../../common/recipes/queue-groups.ts';
+import { queueKeys } from '../../common/recipes/queue.ts';
+import { Failure } from '../core/failure.ts';
 import {
   checkedGroupId,
   countUnder,
@@ -12,11 +12,11 @@ import {
   queueOf,
   readJobs,
   readRestingHead,
-} from './jobs.js';
-import { listDir, type Listing } from './key-tree.js';
-import { readRange } from './keys.js';
-import { prefixRange } from './ranges.js';
-import type { Scope } from './recipes.js';
+} from './jobs.ts';
+import { listDir, type Listing } from './key-tree.ts';
+import { readRange } from './keys.ts';
+import { prefixRange } from './ranges.ts';
+import type { Scope } from './recipes.ts';
 
 export interface GroupInfo {
   readonly name: string;

@@ -1,15 +1,15 @@
 /** Reads, triggers and removes the schedules of a work queue. For those of `client.cron`, see schedules.ts. */
-import { scheduledJobStart } from '#common/platform/scheduled-job-start.js';
-import { isName } from '#common/recipes/fields.js';
-import { groupOfId, parseCount } from '#common/recipes/queue-groups.js';
-import { decodeSchedule, scheduleOfKey, type StoredSchedule } from '#common/recipes/queue-schedules.js';
-import { queueKeys } from '#common/recipes/queue.js';
-import { DELAY_TEXTS, delayOf, type ScheduleDelay, type ScheduleFacts } from '#common/recipes/schedule-delays.js';
-import { Failure, usageError } from '../core/failure.js';
-import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
-import { countUnder, queueOf, readKey, scan } from './jobs.js';
-import type { QueueInfo } from './queues.js';
-import { readUnder, type Scope } from './recipes.js';
+import { scheduledJobStart } from '../../common/platform/scheduled-job-start.ts';
+import { isName } from '../../common/recipes/fields.ts';
+import { groupOfId, parseCount } from '../../common/recipes/queue-groups.ts';
+import { decodeSchedule, scheduleOfKey, type StoredSchedule } from '../../common/recipes/queue-schedules.ts';
+import { queueKeys } from '../../common/recipes/queue.ts';
+import { DELAY_TEXTS, delayOf, type ScheduleDelay, type ScheduleFacts } from '../../common/recipes/schedule-delays.ts';
+import { Failure, usageError } from '../core/failure.ts';
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.ts';
+import { countUnder, queueOf, readKey, scan } from './jobs.ts';
+import type { QueueInfo } from './queues.ts';
+import { readUnder, type Scope } from './recipes.ts';
 
 export type QueueScheduleInfo = StoredSchedule['timing'] & {
   readonly id: string;

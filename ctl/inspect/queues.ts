@@ -1,8 +1,8 @@
 /** Reads and repairs work queues, which are stored under `queue/NAME/`. For the wait queues of locks, see grants.ts. */
-import type { DeadLetter, QueueStats } from '@quorate/client';
-import { QUEUE_LAYOUT } from '#common/recipes/layouts.js';
-import { ERROR_LENGTH_MAX, queueKeys } from '#common/recipes/queue.js';
-import { CALLS_MAX, pipeline } from '../core/pipeline.js';
+import type { DeadLetter, QueueStats } from '../../client/index.ts';
+import { QUEUE_LAYOUT } from '../../common/recipes/layouts.ts';
+import { ERROR_LENGTH_MAX, queueKeys } from '../../common/recipes/queue.ts';
+import { CALLS_MAX, pipeline } from '../core/pipeline.ts';
 import {
   countUnder,
   type ErrorGroup,
@@ -13,11 +13,11 @@ import {
   readJobs,
   readJobSource,
   readReruns,
-} from './jobs.js';
-import { readRange } from './keys.js';
-import { type QueueGroups, readGroups } from './queue-groups.js';
-import { singleKey } from './ranges.js';
-import type { Recipe, Scope } from './recipes.js';
+} from './jobs.ts';
+import { readRange } from './keys.ts';
+import { type QueueGroups, readGroups } from './queue-groups.ts';
+import { singleKey } from './ranges.ts';
+import type { Recipe, Scope } from './recipes.ts';
 
 export interface QueueInfo {
   readonly name: string;

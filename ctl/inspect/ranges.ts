@@ -1,10 +1,10 @@
 /** Converts key ranges between the command line, etcd's wire format and the SDK. */
-import type { KeyRange } from '@quorate/client';
-import { BOUNDLESS, endOfPrefix, prefixRange, type WireRange } from '#common/key-range.js';
-import { usageError } from '../core/failure.js';
-import type { ParsedOptions } from '../core/options.js';
+import type { KeyRange } from '../../client/index.ts';
+import { BOUNDLESS, endOfPrefix, prefixRange, type WireRange } from '../../common/key-range.ts';
+import { usageError } from '../core/failure.ts';
+import type { ParsedOptions } from '../core/options.ts';
 
-export * from '#common/key-range.js';
+export * from '../../common/key-range.ts';
 
 export function singleKey(key: Buffer): WireRange {
   return { key, rangeEnd: Buffer.alloc(0) };

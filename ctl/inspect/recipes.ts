@@ -1,15 +1,15 @@
 /** Finds services, partition sets, work sets, queues and feeds by name, in one client namespace or in all of them. */
-import type { Admin, Client } from '@quorate/client';
-import { isName } from '#common/recipes/fields.js';
-import type { KeyLayout } from '#common/recipes/layouts.js';
-import { Failure, ignore, usageError } from '../core/failure.js';
-import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
-import { tryDecodeUtf8 } from '../output/text.js';
-import type { ClusterAccess } from './cluster.js';
-import { childrenOf } from './key-tree.js';
-import { type Found, type ReadOptions, readRange } from './keys.js';
-import { hasNames, type Namespaces, scanNamespaces } from './namespaces.js';
-import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from './ranges.js';
+import type { Admin, Client } from '../../client/index.ts';
+import { isName } from '../../common/recipes/fields.ts';
+import type { KeyLayout } from '../../common/recipes/layouts.ts';
+import { Failure, ignore, usageError } from '../core/failure.ts';
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.ts';
+import { tryDecodeUtf8 } from '../output/text.ts';
+import type { ClusterAccess } from './cluster.ts';
+import { childrenOf } from './key-tree.ts';
+import { type Found, type ReadOptions, readRange } from './keys.ts';
+import { hasNames, type Namespaces, scanNamespaces } from './namespaces.ts';
+import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from './ranges.ts';
 
 /** The most instances, workers, owners or consumers that are read for one name. */
 const KEYS_MAX = 10_000;

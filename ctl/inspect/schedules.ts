@@ -1,18 +1,18 @@
 /** Finds schedules across client namespaces. */
-import type { Client, PastRun, ScheduleInfo } from '@quorate/client';
-import { clientNameIn } from '#common/client-name.js';
-import { SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
-import { isScheduleName, ScheduleKeys, scheduleOf } from '#common/recipes/schedule-keys.js';
-import { formatDuration } from '../core/duration.js';
-import { ignore, ignoreUnimplemented } from '../core/failure.js';
-import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
-import { oneLine } from '#common/control-characters.js';
-import type { ClusterAccess } from './cluster.js';
-import { readGrants, splitFullName } from './grants.js';
-import { listDir, type Listing } from './key-tree.js';
-import { readRange } from './keys.js';
-import { hasNames, scanNamespaces } from './namespaces.js';
-import { prefixRange, singleKey, type WireRange } from './ranges.js';
+import type { Client, PastRun, ScheduleInfo } from '../../client/index.ts';
+import { clientNameIn } from '../../common/client-name.ts';
+import { SCHEDULE_LAYOUT } from '../../common/recipes/layouts.ts';
+import { isScheduleName, ScheduleKeys, scheduleOf } from '../../common/recipes/schedule-keys.ts';
+import { formatDuration } from '../core/duration.ts';
+import { ignore, ignoreUnimplemented } from '../core/failure.ts';
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import type { ClusterAccess } from './cluster.ts';
+import { readGrants, splitFullName } from './grants.ts';
+import { listDir, type Listing } from './key-tree.ts';
+import { readRange } from './keys.ts';
+import { hasNames, scanNamespaces } from './namespaces.ts';
+import { prefixRange, singleKey, type WireRange } from './ranges.ts';
 
 /** The run that holds its schedule's lock. Schedules whose runs may overlap have no such lock. */
 export type CurrentRun = Pick<PastRun, 'scheduledAt' | 'state' | 'by'>;

@@ -1,16 +1,16 @@
 /** Reads and drains the instances of service registries, which are stored as `registry/SERVICE/ID`. */
-import { cmp, type Instance, put } from '@quorate/client';
-import { REGISTRY_LAYOUT } from '#common/recipes/layouts.js';
+import { cmp, type Instance, put } from '../../client/index.ts';
+import { REGISTRY_LAYOUT } from '../../common/recipes/layouts.ts';
 import {
   instanceKey,
   type InstanceRecord,
   servicePrefix,
   toInstanceRecord,
   withDrainRequest,
-} from '#common/recipes/registry.js';
-import { Failure } from '../core/failure.js';
-import { formatBytes } from '../output/text.js';
-import { readUnder, type Recipe, type Scope } from './recipes.js';
+} from '../../common/recipes/registry.ts';
+import { Failure } from '../core/failure.ts';
+import { formatBytes } from '../output/text.ts';
+import { readUnder, type Recipe, type Scope } from './recipes.ts';
 
 export interface ServiceInfo {
   readonly name: string;

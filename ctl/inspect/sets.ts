@@ -1,5 +1,5 @@
 /** Reads and releases what partition sets and work sets have in common: workers, owners and failures. */
-import { del } from '@quorate/client';
+import { del } from '../../client/index.ts';
 import {
   decodeFailure,
   decodeWorker,
@@ -8,9 +8,9 @@ import {
   OWNERS,
   type WorkerRecord,
   WORKERS,
-} from '#common/recipes/sets.js';
-import type { Entry, ReadOptions } from './keys.js';
-import { readUnder, type Scope } from './recipes.js';
+} from '../../common/recipes/sets.ts';
+import type { Entry, ReadOptions } from './keys.ts';
+import { readUnder, type Scope } from './recipes.ts';
 
 export interface SetWorker extends WorkerRecord {
   readonly lease: string;

@@ -1,8 +1,8 @@
 /** Reads what a member has found out about stuck work, and the ages of revisions. */
-import type { Admin } from '@quorate/client';
-import { DiagnosisDefinition, type StuckRequest } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { ignore, ignoreUnimplemented } from '../core/failure.js';
-import { formatBytes, pluralize } from '../output/text.js';
+import type { Admin } from '../../client/index.ts';
+import { DiagnosisDefinition, type StuckRequest } from '../../proto/gen/quorate/v1/diagnosis.ts';
+import { ignore, ignoreUnimplemented } from '../core/failure.ts';
+import { formatBytes, pluralize } from '../output/text.ts';
 
 /** A problem of a lock, election, schedule, queue, feed or set. `StuckWork` in diagnosis.proto describes the fields. */
 export interface StuckWork {

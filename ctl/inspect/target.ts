@@ -1,6 +1,6 @@
 /** Converts the settings into connection options for the SDK. */
 import { readFileSync, statSync } from 'node:fs';
-import { type Credentials, type FileCredentials, QuorateError, type TlsOptions } from '@quorate/client';
+import { type Credentials, type FileCredentials, QuorateError, type TlsOptions } from '../../client/index.ts';
 import {
   chooseLogin,
   chooseTls,
@@ -9,12 +9,12 @@ import {
   NO_DISCOVERY,
   NO_VERIFICATION,
   readVariables,
-} from '#common/connection-settings.js';
-import { type Endpoints, parseEndpoints } from '#common/endpoints.js';
-import { decodeSavedSecret } from '#common/saved-text.js';
-import { Failure, usageError } from '../core/failure.js';
-import type { Host } from '../core/host.js';
-import { type Settings, requestTimeoutMs } from '../settings/settings.js';
+} from '../../common/connection-settings.ts';
+import { type Endpoints, parseEndpoints } from '../../common/endpoints.ts';
+import { decodeSavedSecret } from '../../common/saved-text.ts';
+import { Failure, usageError } from '../core/failure.ts';
+import type { Host } from '../core/host.ts';
+import { type Settings, requestTimeoutMs } from '../settings/settings.ts';
 
 export interface Target extends Pick<Endpoints, 'addresses'> {
   readonly tls: TlsOptions | undefined;

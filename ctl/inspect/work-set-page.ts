@@ -1,12 +1,12 @@
 /** Reads one page of the items of a large work set, in the order of `workSetDetails`. */
-import { itemId } from '#common/platform/item-id.js';
-import { ITEM_STATES, type ItemState, itemState } from '#common/recipes/item-state.js';
-import { FAILURES, OWNERS } from '#common/recipes/sets.js';
-import { keyOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
-import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
-import { readUnder, type Scope } from './recipes.js';
-import { failuresOf, ownersOf, readWorkers, type SetWorker } from './sets.js';
-import { type ItemInfo, itemOf, readKey, type WorkSetSummary } from './work-sets.js';
+import { itemId } from '../../common/platform/item-id.ts';
+import { ITEM_STATES, type ItemState, itemState } from '../../common/recipes/item-state.ts';
+import { FAILURES, OWNERS } from '../../common/recipes/sets.ts';
+import { keyOfItemId, workSetPrefix } from '../../common/recipes/work-sets.ts';
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.ts';
+import { readUnder, type Scope } from './recipes.ts';
+import { failuresOf, ownersOf, readWorkers, type SetWorker } from './sets.ts';
+import { type ItemInfo, itemOf, readKey, type WorkSetSummary } from './work-sets.ts';
 
 /** Up to this many items or failures are read as a whole. */
 const SMALL_COUNT = 2_000;

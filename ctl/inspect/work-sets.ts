@@ -1,16 +1,16 @@
 /** Reads work sets. Only their workers store the prefix of the items, and only their workers can validate a value. */
 import { setImmediate } from 'node:timers/promises';
-import { itemId } from '#common/platform/item-id.js';
-import { hasError, ITEM_STATES, type ItemState, itemState } from '#common/recipes/item-state.js';
-import { WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
-import { FAILURES, OWNERS } from '#common/recipes/sets.js';
-import { DIGEST_MARK, keyOfItemId, keyStartOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
-import { Failure, ignore } from '../core/failure.js';
-import { type Entry, type Found, type ReadOptions, readRange } from './keys.js';
-import { BOUNDLESS, prefixRange, singleKey } from './ranges.js';
-import { readUnder, type Recipe, type Scope } from './recipes.js';
-import { failuresOf, ownersOf, readSetKeys, readWorkers, type SetKeys } from './sets.js';
-import { readRememberedProblems, type StuckItem, type StuckWork } from './stuck.js';
+import { itemId } from '../../common/platform/item-id.ts';
+import { hasError, ITEM_STATES, type ItemState, itemState } from '../../common/recipes/item-state.ts';
+import { WORK_SET_LAYOUT } from '../../common/recipes/layouts.ts';
+import { FAILURES, OWNERS } from '../../common/recipes/sets.ts';
+import { DIGEST_MARK, keyOfItemId, keyStartOfItemId, workSetPrefix } from '../../common/recipes/work-sets.ts';
+import { Failure, ignore } from '../core/failure.ts';
+import { type Entry, type Found, type ReadOptions, readRange } from './keys.ts';
+import { BOUNDLESS, prefixRange, singleKey } from './ranges.ts';
+import { readUnder, type Recipe, type Scope } from './recipes.ts';
+import { failuresOf, ownersOf, readSetKeys, readWorkers, type SetKeys } from './sets.ts';
+import { readRememberedProblems, type StuckItem, type StuckWork } from './stuck.ts';
 
 /** Twice the default of `maxKeys`, so that the items beyond it are shown too. */
 const ITEMS_MAX = 200_000;

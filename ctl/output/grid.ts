@@ -1,5 +1,5 @@
 /** Renders text tables. Each column is as wide as its widest cell, and nothing is truncated. */
-import { oneLine } from '#common/control-characters.js';
+import { oneLine } from '../../common/control-characters.ts';
 
 export interface Column<Row> {
   readonly title: string;

@@ -1,9 +1,9 @@
 /** Prints results in the selected format. A terminal and a pipe get the same bytes, except for colors. */
 import { styleText } from 'node:util';
-import type { Host } from '../core/host.js';
-import { oneLine } from '#common/control-characters.js';
-import { jsonText } from './text.js';
-import type { View } from './view.js';
+import type { Host } from '../core/host.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { jsonText } from './text.ts';
+import type { View } from './view.ts';
 
 export const formats = ['table', 'json', 'jsonl', 'raw'] as const;
 export type Format = (typeof formats)[number];

@@ -1,5 +1,5 @@
 /** Formats the commands that errors and findings suggest, so that an operator can paste them into a shell. */
-import { shellWord } from '#common/format.js';
+import { shellWord } from '../../common/format.ts';
 
 /** The options by name. `true` is a switch. */
 type Options = Readonly<Record<string, string | number | boolean>>;

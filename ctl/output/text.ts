@@ -1,6 +1,6 @@
 /** Escapes and formats user data, so that it cannot control the terminal or imitate another column or line. */
 import { isUtf8 } from 'node:buffer';
-import { escaped, escapeJson } from '#common/control-characters.js';
+import { escaped, escapeJson } from '../../common/control-characters.ts';
 
 /** Returns JSON that also escapes C1 controls and bidirectional characters, which `JSON.stringify` leaves raw. */
 export function jsonText(value: unknown, indent?: number): string {

@@ -1,6 +1,6 @@
 /** A command's result in each output format. */
-import type { Exit } from '../core/exit.js';
-import { type Column, grid } from './grid.js';
+import type { Exit } from '../core/exit.ts';
+import { type Column, grid } from './grid.ts';
 
 export interface View {
   /** For `-o json`. Field names follow the SDK, and IDs are hexadecimal. */

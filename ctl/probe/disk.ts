@@ -1,7 +1,7 @@
 /** Measures the latency of synced writes, imitating a member's write-ahead log. */
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Times, summarizeLatencies } from './times.js';
+import { type Times, summarizeLatencies } from './times.ts';
 
 /** Roughly the size of one batch of log entries. */
 const BLOCK = Buffer.alloc(4_096, 'quorate');

@@ -1,6 +1,6 @@
 /** Generates writes at a fixed rate for `check load`. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Times, summarizeLatencies } from './times.js';
+import { type Times, summarizeLatencies } from './times.ts';
 
 export interface Load {
   readonly perSecond: number;

@@ -1,5 +1,5 @@
 /** Latency percentiles. */
-import { formatDuration } from '../core/duration.js';
+import { formatDuration } from '../core/duration.ts';
 
 export interface Times {
   readonly p50Ms: number;

@@ -5,9 +5,9 @@
 import { mkdir, readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { replaceFile } from '#common/platform/replace-file.js';
-import { Failure, messageOf, usageError } from '../core/failure.js';
-import type { Environment } from '../core/host.js';
+import { replaceFile } from '../../common/platform/replace-file.ts';
+import { Failure, messageOf, usageError } from '../core/failure.ts';
+import type { Environment } from '../core/host.ts';
 
 /** The settings that a context can hold, by their names in the file. */
 export const contextFields = ['endpoints', 'user', 'passwordFile', 'caFile', 'certFile', 'keyFile', 'timeout'] as const;
@@ -40,7 +40,7 @@ export async function readContexts(file: string, warn?: (text: string) => void):
   try {
     const bytes = await readFile(file);
     // Imported on demand: every command runs this function, and most have no file to decode.
-    const { decodeSavedText } = await import('#common/saved-text.js');
+    const { decodeSavedText } = await import('../../common/saved-text.ts');
     text = decodeSavedText(bytes);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { current: undefined, byName: new Map() };

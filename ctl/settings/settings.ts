@@ -3,11 +3,16 @@
  * current context. A context selected with `--context` overrides the environment, because the user chose that cluster
  * explicitly.
  */
-import { type ConnectionSettings, DEFAULT_ENDPOINT, readVariables, VARIABLES } from '#common/connection-settings.js';
-import { parseDurationOption, type ParsedOptions } from '../core/options.js';
-import { Failure } from '../core/failure.js';
-import type { Environment } from '../core/host.js';
-import { type ContextField, type Contexts, contextFields } from './contexts.js';
+import {
+  type ConnectionSettings,
+  DEFAULT_ENDPOINT,
+  readVariables,
+  VARIABLES,
+} from '../../common/connection-settings.ts';
+import { parseDurationOption, type ParsedOptions } from '../core/options.ts';
+import { Failure } from '../core/failure.ts';
+import type { Environment } from '../core/host.ts';
+import { type ContextField, type Contexts, contextFields } from './contexts.ts';
 
 export interface Setting {
   readonly value: string;

@@ -1,6 +1,6 @@
 /** The specs of the commands for members, health, backups and schedules. */
-import { hangupOption, SIGNAL_DETAILS } from './shared-options.js';
-import type { CommandSpec, OptionSpec } from './spec.js';
+import { hangupOption, SIGNAL_DETAILS } from './shared-options.ts';
+import type { CommandSpec, OptionSpec } from './spec.ts';
 
 const peerUrls: OptionSpec = {
   name: 'peer-urls',
@@ -15,7 +15,7 @@ export const memberCommands: readonly CommandSpec[] = [
     args: '',
     summary: 'list the members; works without a leader',
     isRepeatable: true,
-    load: async () => (await import('../commands/members.js')).ls,
+    load: async () => (await import('../commands/members.ts')).ls,
   },
   {
     name: 'members add',
@@ -24,28 +24,28 @@ export const memberCommands: readonly CommandSpec[] = [
     summary: 'add a member with the peer URLs URLS',
     details: 'Add the member before you start it. The output shows the flags to start it with.',
     options: [{ name: 'learner', summary: 'add a learner, which does not vote until `members promote`' }, peerUrls],
-    load: async () => (await import('../commands/members.js')).add,
+    load: async () => (await import('../commands/members.ts')).add,
   },
   {
     name: 'members replace',
     args: 'MEMBER [URLS]',
     summary: 'replace a member whose machine or disk is lost',
     details: 'MEMBER is a name or an ID. URLS defaults to the peer URLs of the old member.',
-    load: async () => (await import('../commands/members.js')).replace,
+    load: async () => (await import('../commands/members.ts')).replace,
   },
   {
     name: 'members remove',
     aliases: ['member remove'],
     args: 'MEMBER',
     summary: 'remove a member permanently',
-    load: async () => (await import('../commands/members.js')).remove,
+    load: async () => (await import('../commands/members.ts')).remove,
   },
   {
     name: 'members promote',
     aliases: ['member promote'],
     args: 'MEMBER',
     summary: 'promote a learner to a voter',
-    load: async () => (await import('../commands/members.js')).promote,
+    load: async () => (await import('../commands/members.ts')).promote,
   },
   {
     name: 'members update',
@@ -53,14 +53,14 @@ export const memberCommands: readonly CommandSpec[] = [
     args: 'MEMBER [URLS]',
     summary: 'change the peer URLs of a member',
     options: [peerUrls],
-    load: async () => (await import('../commands/members.js')).update,
+    load: async () => (await import('../commands/members.ts')).update,
   },
   {
     name: 'members lead',
     aliases: ['move-leader'],
     args: 'MEMBER',
     summary: 'transfer the leadership to a member',
-    load: async () => (await import('../commands/members.js')).lead,
+    load: async () => (await import('../commands/members.ts')).lead,
   },
 ];
 
@@ -73,7 +73,7 @@ export const healthCommands: readonly CommandSpec[] = [
     details: 'One endpoint is enough to discover all members. The command works without a leader.',
     options: [{ name: 'cluster', summary: 'accepted for etcdctl compatibility; all members are always queried' }],
     isRepeatable: true,
-    load: async () => (await import('../commands/diagnosis.js')).status,
+    load: async () => (await import('../commands/diagnosis.ts')).status,
   },
   {
     name: 'doctor',
@@ -84,7 +84,7 @@ export const healthCommands: readonly CommandSpec[] = [
       { name: 'strict', summary: 'exit with code 1 also for a warning, such as stuck work, but not for an advisory' },
     ],
     isRepeatable: true,
-    load: async () => (await import('../commands/diagnosis.js')).doctor,
+    load: async () => (await import('../commands/diagnosis.ts')).doctor,
   },
   {
     name: 'events',
@@ -93,7 +93,7 @@ export const healthCommands: readonly CommandSpec[] = [
     details: 'Merges the events that the members keep in memory, oldest first. Works without a leader.',
     options: [{ name: 'since', value: 'TIME', summary: 'only events of this last period, such as 1h' }],
     isRepeatable: true,
-    load: async () => (await import('../commands/events.js')).events,
+    load: async () => (await import('../commands/events.ts')).events,
   },
   {
     name: 'top',
@@ -104,7 +104,7 @@ export const healthCommands: readonly CommandSpec[] = [
       { name: 'interval', value: 'TIME', summary: 'time between refreshes; default 2s' },
       { name: 'times', value: 'COUNT', summary: 'exit after this many refreshes' },
     ],
-    load: async () => (await import('../commands/top.js')).top,
+    load: async () => (await import('../commands/top.ts')).top,
   },
   {
     name: 'health',
@@ -113,7 +113,7 @@ export const healthCommands: readonly CommandSpec[] = [
     summary: 'check that each endpoint serves a linearizable read; exit code 1 if not',
     options: [{ name: 'cluster', summary: 'check all members, not only the given endpoints' }],
     isRepeatable: true,
-    load: async () => (await import('../commands/maintenance.js')).health,
+    load: async () => (await import('../commands/maintenance.ts')).health,
   },
   {
     name: 'check load',
@@ -132,7 +132,7 @@ Their history is removed by the next compaction.`,
         aliases: ['folder'],
       },
     ],
-    load: async () => (await import('../commands/check.js')).load,
+    load: async () => (await import('../commands/check.ts')).load,
   },
   {
     name: 'check disk',
@@ -140,7 +140,7 @@ Their history is removed by the next compaction.`,
     summary: 'measure disk sync latency; exit code 1 if it is too high for a member',
     details: 'The test repeatedly overwrites a temporary file of 1 MiB in DIRECTORY.',
     options: [{ name: 'time', value: 'TIME', summary: 'duration of the test; default 10s' }],
-    load: async () => (await import('../commands/check.js')).disk,
+    load: async () => (await import('../commands/check.ts')).disk,
   },
   {
     name: 'hashes',
@@ -148,7 +148,7 @@ Their history is removed by the next compaction.`,
     args: '',
     summary: 'compare the history hashes of all members; exit code 1 if they differ',
     details: 'Each member reads its entire history to compute the hash.',
-    load: async () => (await import('../commands/maintenance.js')).hashes,
+    load: async () => (await import('../commands/maintenance.ts')).hashes,
   },
   {
     name: 'alarms',
@@ -156,7 +156,7 @@ Their history is removed by the next compaction.`,
     args: '',
     summary: 'list the active alarms',
     isRepeatable: true,
-    load: async () => (await import('../commands/maintenance.js')).alarms,
+    load: async () => (await import('../commands/maintenance.ts')).alarms,
   },
   {
     name: 'compact',
@@ -164,7 +164,7 @@ Their history is removed by the next compaction.`,
     args: 'REVISION',
     summary: 'discard the history before a revision',
     options: [{ name: 'physical', summary: 'wait until the history is removed from storage' }],
-    load: async () => (await import('../commands/maintenance.js')).compact,
+    load: async () => (await import('../commands/maintenance.ts')).compact,
   },
 ];
 
@@ -179,7 +179,7 @@ export const backupCommands: readonly CommandSpec[] = [
 
 Without a quorum, the command exits with code 4 and leaves FILE unchanged.`,
     options: [{ name: 'allow-stale', summary: 'without a quorum, save the state of a member, which may lack writes' }],
-    load: async () => (await import('../commands/backup.js')).save,
+    load: async () => (await import('../commands/backup.ts')).save,
   },
   {
     name: 'backup check',
@@ -187,7 +187,7 @@ Without a quorum, the command exits with code 4 and leaves FILE unchanged.`,
     args: 'FILE',
     summary: 'verify the checksum of a backup',
     details: 'FILE `-` reads the backup from stdin. Pipes and backups compressed with gzip work too.',
-    load: async () => (await import('../commands/backup.js')).check,
+    load: async () => (await import('../commands/backup.ts')).check,
   },
   {
     name: 'backup restore',
@@ -198,7 +198,7 @@ Without a quorum, the command exits with code 4 and leaves FILE unchanged.`,
       'Runs `quorate restore` with the given flags, such as --data-dir and --name. `quoratectl backup restore --help` lists them.\nFILE `-` reads the backup from stdin.',
     passesOn: true,
     takesSignals: true,
-    load: async () => (await import('../commands/backup.js')).restore,
+    load: async () => (await import('../commands/backup.ts')).restore,
   },
 ];
 
@@ -210,21 +210,21 @@ export const scheduleCommands: readonly CommandSpec[] = [
     summary: 'list schedules with their next and last run',
     details: 'FAILURES counts the failed and lost runs in the history that the schedule keeps.',
     isRepeatable: true,
-    load: async () => (await import('../commands/schedules.js')).ls,
+    load: async () => (await import('../commands/schedules.ts')).ls,
   },
   {
     name: 'cron history',
     args: 'SCHEDULE',
     summary: 'list the runs of a schedule, newest first',
     isRepeatable: true,
-    load: async () => (await import('../commands/schedules.js')).history,
+    load: async () => (await import('../commands/schedules.ts')).history,
   },
   {
     name: 'cron trigger',
     args: 'SCHEDULE',
     summary: 'run the job of a schedule now, on one of its instances',
     details: 'The rule is not changed. Several triggers before the run starts result in one run.',
-    load: async () => (await import('../commands/schedules.js')).trigger,
+    load: async () => (await import('../commands/schedules.ts')).trigger,
   },
   {
     name: 'cron rm',
@@ -232,7 +232,7 @@ export const scheduleCommands: readonly CommandSpec[] = [
     args: 'SCHEDULE',
     summary: 'delete a schedule and its history',
     details: 'Stop its instances first: an instance that still runs the schedule registers it again.',
-    load: async () => (await import('../commands/schedules.js')).remove,
+    load: async () => (await import('../commands/schedules.ts')).remove,
   },
   {
     name: 'cron run',
@@ -254,6 +254,6 @@ ${SIGNAL_DETAILS}`,
       hangupOption,
     ],
     takesSignals: true,
-    load: async () => (await import('../commands/schedules-run.js')).run,
+    load: async () => (await import('../commands/schedules-run.ts')).run,
   },
 ];

@@ -1,11 +1,11 @@
 /** The command table: all commands, grouped and ordered as in the help. */
-import { accessCommands } from './access.js';
-import { backupCommands, healthCommands, memberCommands, scheduleCommands } from './cluster.js';
-import { keyCommands } from './keys.js';
-import { lockCommands } from './locks.js';
-import { metaCommands } from './meta.js';
-import type { CommandSpec } from './spec.js';
-import { workCommands } from './work.js';
+import { accessCommands } from './access.ts';
+import { backupCommands, healthCommands, memberCommands, scheduleCommands } from './cluster.ts';
+import { keyCommands } from './keys.ts';
+import { lockCommands } from './locks.ts';
+import { metaCommands } from './meta.ts';
+import type { CommandSpec } from './spec.ts';
+import { workCommands } from './work.ts';
 
 export interface Group {
   readonly title: string;

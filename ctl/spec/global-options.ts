@@ -1,5 +1,5 @@
 /** Options that every command accepts, anywhere on the command line. */
-import type { OptionSpec } from './spec.js';
+import type { OptionSpec } from './spec.ts';
 
 export const globalOptions: readonly OptionSpec[] = [
   { name: 'endpoints', value: 'LIST', summary: 'comma-separated members, as host:port or URL; default 127.0.0.1:2379' },

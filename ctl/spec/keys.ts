@@ -1,6 +1,6 @@
 /** The specs of the key commands. */
-import { allKeysOption, eventsOption, localOption, rangeOptions } from './shared-options.js';
-import type { CommandSpec, OptionSpec } from './spec.js';
+import { allKeysOption, eventsOption, localOption, rangeOptions } from './shared-options.ts';
+import type { CommandSpec, OptionSpec } from './spec.ts';
 
 const prevKv: OptionSpec = { name: 'prev-kv', summary: 'also show the previous value' };
 const lease: OptionSpec = { name: 'lease', value: 'LEASE', summary: 'attach the key to this lease' };
@@ -36,7 +36,7 @@ bytes, without a trailing newline.`,
       consistency,
     ],
     isRepeatable: true,
-    load: async () => (await import('../commands/keys.js')).get,
+    load: async () => (await import('../commands/keys.ts')).get,
   },
   {
     name: 'put',
@@ -51,7 +51,7 @@ bytes, without a trailing newline.`,
       { name: 'keep-lease', summary: 'keep the current lease of the key', aliases: ['ignore-lease'] },
       prevKv,
     ],
-    load: async () => (await import('../commands/keys.js')).put,
+    load: async () => (await import('../commands/keys.ts')).put,
   },
   {
     name: 'add',
@@ -63,7 +63,7 @@ bytes, without a trailing newline.`,
       { name: 'max', value: 'NUMBER', summary: 'require a sum of at most this; otherwise exit with 7' },
       { ...ttl, summary: 'if the key is created, make it expire after this time' },
     ],
-    load: async () => (await import('../commands/keys.js')).add,
+    load: async () => (await import('../commands/keys.ts')).add,
   },
   {
     name: 'append',
@@ -71,7 +71,7 @@ bytes, without a trailing newline.`,
     summary: 'write a value under a new key that sorts after the earlier ones of PREFIX',
     details: 'Without VALUE, the value is read from stdin.',
     options: [lease, ttl],
-    load: async () => (await import('../commands/keys.js')).append,
+    load: async () => (await import('../commands/keys.ts')).append,
   },
   {
     name: 'del',
@@ -84,7 +84,7 @@ bytes, without a trailing newline.`,
       ifRev,
       prevKv,
     ],
-    load: async () => (await import('../commands/keys.js')).del,
+    load: async () => (await import('../commands/keys.ts')).del,
   },
   {
     name: 'ls',
@@ -92,7 +92,7 @@ bytes, without a trailing newline.`,
     summary: 'list keys as a directory, with `/` as the separator',
     options: [localOption, consistency],
     isRepeatable: true,
-    load: async () => (await import('../commands/key-tree.js')).ls,
+    load: async () => (await import('../commands/key-tree.ts')).ls,
   },
   {
     name: 'tree',
@@ -100,7 +100,7 @@ bytes, without a trailing newline.`,
     summary: 'show keys as a tree',
     options: [{ name: 'depth', value: 'COUNT', summary: 'maximum number of levels' }, localOption, consistency],
     isRepeatable: true,
-    load: async () => (await import('../commands/key-tree.js')).tree,
+    load: async () => (await import('../commands/key-tree.ts')).tree,
   },
   {
     name: 'du',
@@ -116,7 +116,7 @@ keys that you may read, in slices. The command does not work with etcd.`,
       consistency,
     ],
     isReadOnly: true,
-    load: async () => (await import('../commands/key-usage.js')).du,
+    load: async () => (await import('../commands/key-usage.ts')).du,
   },
   {
     name: 'watch',
@@ -133,7 +133,7 @@ keys that you may read, in slices. The command does not work with etcd.`,
     ],
     refusesProgram: true,
     isReadOnly: true,
-    load: async () => (await import('../commands/changes.js')).watch,
+    load: async () => (await import('../commands/changes.ts')).watch,
   },
   {
     name: 'history',
@@ -141,7 +141,7 @@ keys that you may read, in slices. The command does not work with etcd.`,
     summary: 'show the past values and deletions of a key',
     details: 'History goes back to the last compaction. The command also works with etcd.',
     isReadOnly: true,
-    load: async () => (await import('../commands/changes.js')).history,
+    load: async () => (await import('../commands/changes.ts')).history,
   },
   {
     name: 'txn',
@@ -164,6 +164,6 @@ Requests are put, get and del, with the flags of etcdctl. Double quotes take Go'
 the error names it and nothing changes. As on the command line, del needs --range for KEY END, and
 --all for every key.`,
     options: [{ name: 'interactive', summary: 'accepted for etcdctl compatibility; has no effect', aliases: ['i'] }],
-    load: async () => (await import('../commands/keys.js')).txn,
+    load: async () => (await import('../commands/keys.ts')).txn,
   },
 ];

@@ -1,6 +1,6 @@
 /** The specs of the `locks`, `elections` and `leases` commands. */
-import { eventsOption, hangupOption, localOption, SIGNAL_DETAILS } from './shared-options.js';
-import type { CommandSpec, OptionSpec } from './spec.js';
+import { eventsOption, hangupOption, localOption, SIGNAL_DETAILS } from './shared-options.ts';
+import type { CommandSpec, OptionSpec } from './spec.ts';
 
 const reason: OptionSpec = { name: 'reason', value: 'TEXT', summary: 'reason to record in the log of the members' };
 
@@ -48,7 +48,7 @@ export const lockCommands: readonly CommandSpec[] = [
       localOption,
     ],
     isRepeatable: true,
-    load: async () => (await import('../commands/locks.js')).ls,
+    load: async () => (await import('../commands/locks.ts')).ls,
   },
   {
     name: 'locks show',
@@ -58,7 +58,7 @@ export const lockCommands: readonly CommandSpec[] = [
 etcd's own API are found as well.`,
     options: [localOption],
     isRepeatable: true,
-    load: async () => (await import('../commands/locks.js')).show,
+    load: async () => (await import('../commands/locks.ts')).show,
   },
   {
     name: 'locks run',
@@ -67,7 +67,7 @@ etcd's own API are found as well.`,
     details: RUN_DETAILS,
     options: runOptions,
     takesSignals: true,
-    load: async () => (await import('../commands/locks-run.js')).run,
+    load: async () => (await import('../commands/locks-run.ts')).run,
   },
   {
     name: 'locks force',
@@ -80,7 +80,7 @@ names, which \`locks show\` lists.`,
       { name: 'token', value: 'NUMBER', summary: 'fencing token of the holder, from `locks show`; required' },
       reason,
     ],
-    load: async () => (await import('../commands/locks.js')).force,
+    load: async () => (await import('../commands/locks.ts')).force,
   },
   {
     name: 'elections ls',
@@ -89,7 +89,7 @@ names, which \`locks show\` lists.`,
     summary: 'list elections and their leaders',
     options: [localOption],
     isRepeatable: true,
-    load: async () => (await import('../commands/elections.js')).ls,
+    load: async () => (await import('../commands/elections.ts')).ls,
   },
   {
     name: 'elections show',
@@ -97,7 +97,7 @@ names, which \`locks show\` lists.`,
     summary: 'show the leader and the candidates of an election',
     options: [localOption],
     isRepeatable: true,
-    load: async () => (await import('../commands/elections.js')).show,
+    load: async () => (await import('../commands/elections.ts')).show,
   },
   {
     name: 'elections observe',
@@ -105,7 +105,7 @@ names, which \`locks show\` lists.`,
     summary: 'print the leader of an election, and every change',
     options: [eventsOption],
     isReadOnly: true,
-    load: async () => (await import('../commands/elections.js')).observe,
+    load: async () => (await import('../commands/elections.ts')).observe,
   },
   {
     name: 'elections run',
@@ -118,7 +118,7 @@ The leadership is a lock, with the environment, signals, limits and exit codes t
 \`quoratectl help locks run\` describes.`,
     options: [{ name: 'value', value: 'TEXT', summary: 'value that observers see, such as an address' }, ...runOptions],
     takesSignals: true,
-    load: async () => (await import('../commands/elections-run.js')).run,
+    load: async () => (await import('../commands/elections-run.ts')).run,
   },
   {
     name: 'elections resign',
@@ -126,7 +126,7 @@ The leadership is a lock, with the environment, signals, limits and exit codes t
     summary: 'force the leader of an election to resign',
     details: 'The next candidate leads immediately. The former leader may keep running until it is notified.',
     options: [{ name: 'token', value: 'NUMBER', summary: 'end only this term; default: the current term' }, reason],
-    load: async () => (await import('../commands/elections.js')).resign,
+    load: async () => (await import('../commands/elections.ts')).resign,
   },
   {
     name: 'leases ls',
@@ -134,7 +134,7 @@ The leadership is a lock, with the environment, signals, limits and exit codes t
     args: '',
     summary: 'list leases by their remaining TTL',
     isRepeatable: true,
-    load: async () => (await import('../commands/leases.js')).ls,
+    load: async () => (await import('../commands/leases.ts')).ls,
   },
   {
     name: 'leases show',
@@ -143,14 +143,14 @@ The leadership is a lock, with the environment, signals, limits and exit codes t
     summary: 'show the keys and locks of a lease, and the client that renews it',
     options: [{ name: 'keys', summary: 'accepted for etcdctl compatibility; keys are always shown' }],
     isRepeatable: true,
-    load: async () => (await import('../commands/leases.js')).show,
+    load: async () => (await import('../commands/leases.ts')).show,
   },
   {
     name: 'leases grant',
     aliases: ['lease grant'],
     args: 'SECONDS',
     summary: 'create a lease with a TTL',
-    load: async () => (await import('../commands/leases.js')).grant,
+    load: async () => (await import('../commands/leases.ts')).grant,
   },
   {
     name: 'leases keep-alive',
@@ -158,14 +158,14 @@ The leadership is a lock, with the environment, signals, limits and exit codes t
     args: 'LEASE',
     summary: 'renew a lease until it is lost or the command is interrupted',
     options: [{ name: 'once', summary: 'renew the lease once and exit' }],
-    load: async () => (await import('../commands/leases.js')).keepAlive,
+    load: async () => (await import('../commands/leases.ts')).keepAlive,
   },
   {
     name: 'leases revoke',
     aliases: ['lease revoke'],
     args: 'LEASE',
     summary: 'revoke a lease, deleting its keys and releasing its locks',
-    load: async () => (await import('../commands/leases.js')).revoke,
+    load: async () => (await import('../commands/leases.ts')).revoke,
   },
   {
     name: 'leases revoke-all',
@@ -173,6 +173,6 @@ The leadership is a lock, with the environment, signals, limits and exit codes t
     summary: 'show what the leases of an owner hold, and revoke them with --yes',
     details: 'OWNER is `user:NAME`, `client:NAME` or `unnamed`, as `doctor` prints it.',
     options: [{ name: 'yes', summary: 'revoke the leases, deleting their keys and releasing their locks' }],
-    load: async () => (await import('../commands/leases.js')).revokeAll,
+    load: async () => (await import('../commands/leases.ts')).revokeAll,
   },
 ];

@@ -1,5 +1,5 @@
 /** The specs of the `context`, `completion` and `version` commands. */
-import type { CommandSpec } from './spec.js';
+import type { CommandSpec } from './spec.ts';
 
 export const metaCommands: readonly CommandSpec[] = [
   {
@@ -7,13 +7,13 @@ export const metaCommands: readonly CommandSpec[] = [
     aliases: ['context list'],
     args: '',
     summary: 'list the contexts (named connection settings)',
-    load: async () => (await import('../commands/contexts.js')).ls,
+    load: async () => (await import('../commands/contexts.ts')).ls,
   },
   {
     name: 'context show',
     args: '',
     summary: 'show the effective settings and their sources',
-    load: async () => (await import('../commands/contexts.js')).show,
+    load: async () => (await import('../commands/contexts.ts')).show,
   },
   {
     name: 'context set',
@@ -22,19 +22,19 @@ export const metaCommands: readonly CommandSpec[] = [
     details: `Example: quoratectl context set prod --endpoints a:2379,b:2379 --user root --password-file ~/.quorate-root
 
 Contexts store no passwords. An empty value removes a setting.`,
-    load: async () => (await import('../commands/contexts.js')).set,
+    load: async () => (await import('../commands/contexts.ts')).set,
   },
   {
     name: 'context use',
     args: 'CONTEXT',
     summary: 'set the current context',
-    load: async () => (await import('../commands/contexts.js')).use,
+    load: async () => (await import('../commands/contexts.ts')).use,
   },
   {
     name: 'context remove',
     args: 'CONTEXT',
     summary: 'delete a context',
-    load: async () => (await import('../commands/contexts.js')).remove,
+    load: async () => (await import('../commands/contexts.ts')).remove,
   },
   {
     name: 'completion',
@@ -43,12 +43,12 @@ Contexts store no passwords. An empty value removes a setting.`,
     details: `bash: add to ~/.bashrc   eval "$(quoratectl completion bash)"
 zsh:  add to ~/.zshrc    source <(quoratectl completion zsh)
 fish: quoratectl completion fish > ~/.config/fish/completions/quoratectl.fish`,
-    load: async () => (await import('../commands/completion.js')).completion,
+    load: async () => (await import('../commands/completion.ts')).completion,
   },
   {
     name: 'version',
     args: '',
     summary: 'print the version of quoratectl',
-    load: async () => (await import('../commands/version.js')).version,
+    load: async () => (await import('../commands/version.ts')).version,
   },
 ];

@@ -1,5 +1,5 @@
 /** Options and help texts that several groups of commands share. */
-import type { OptionSpec } from './spec.js';
+import type { OptionSpec } from './spec.ts';
 
 export const rangeOptions: readonly OptionSpec[] = [
   { name: 'prefix', summary: 'select all keys that start with KEY' },

@@ -1,5 +1,5 @@
 /** The types of the command table, from which parsing, help, completion and the reference page are derived. */
-import type { Command } from '../commands/command.js';
+import type { Command } from '../commands/command.ts';
 
 export interface OptionSpec {
   readonly name: string;

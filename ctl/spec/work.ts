@@ -1,5 +1,5 @@
 /** The specs of the `services`, `partitions`, `work-sets`, `queues` and `feeds` commands. */
-import type { CommandSpec, OptionSpec } from './spec.js';
+import type { CommandSpec, OptionSpec } from './spec.ts';
 
 const allOption: OptionSpec = { name: 'all', summary: 'select all dead letters instead of one ID' };
 const errorOption: OptionSpec = {
@@ -15,14 +15,14 @@ export const workCommands: readonly CommandSpec[] = [
     args: '',
     summary: 'list services with the number of instances in each state',
     isRepeatable: true,
-    load: async () => (await import('../commands/services.js')).list,
+    load: async () => (await import('../commands/services.ts')).list,
   },
   {
     name: 'services show',
     args: 'SERVICE',
     summary: 'show the address, state and metadata of each instance',
     isRepeatable: true,
-    load: async () => (await import('../commands/services.js')).show,
+    load: async () => (await import('../commands/services.ts')).show,
   },
   {
     name: 'services drain',
@@ -30,7 +30,7 @@ export const workCommands: readonly CommandSpec[] = [
     summary: 'take an instance out of rotation',
     details: `Clients stop picking the instance immediately. The instance then stores the state draining and
 deletes its DNS record. It stays draining until its program registers it again, as after a restart.`,
-    load: async () => (await import('../commands/services.js')).drain,
+    load: async () => (await import('../commands/services.ts')).drain,
   },
   {
     name: 'partitions list',
@@ -38,7 +38,7 @@ deletes its DNS record. It stays draining until its program registers it again, 
     args: '',
     summary: 'list partition sets with the number of workers',
     isRepeatable: true,
-    load: async () => (await import('../commands/partitions.js')).list,
+    load: async () => (await import('../commands/partitions.ts')).list,
   },
   {
     name: 'partitions show',
@@ -48,7 +48,7 @@ deletes its DNS record. It stays draining until its program registers it again, 
 belongs to no worker. No worker claims it until \`partitions release\` deletes that key. A partition
 is failing from a stall until it has recovered. A worker is suspect if the others avoid it.`,
     isRepeatable: true,
-    load: async () => (await import('../commands/partitions.js')).show,
+    load: async () => (await import('../commands/partitions.ts')).show,
   },
   {
     name: 'partitions release',
@@ -57,7 +57,7 @@ is failing from a stall until it has recovered. A worker is suspect if the other
     details: `The cluster immediately rejects writes fenced with the owner's token, but the owner may keep running
 until it is notified. A worker that is below its share then claims the partition with a new token.
 That is usually the former owner.`,
-    load: async () => (await import('../commands/partitions.js')).release,
+    load: async () => (await import('../commands/partitions.ts')).release,
   },
   {
     name: 'work-sets list',
@@ -67,7 +67,7 @@ That is usually the former owner.`,
     details: `A set whose workers have died, or have left failing items, is listed for a day. In the JSON output,
 "failing" includes the invalid items.`,
     isRepeatable: true,
-    load: async () => (await import('../commands/work-sets.js')).list,
+    load: async () => (await import('../commands/work-sets.ts')).list,
   },
   {
     name: 'work-sets show',
@@ -80,7 +80,7 @@ KEY is relative to the prefix of the items. A key that is long or not UTF-8 is s
 ends in a digest. An ID works as KEY too. The JSON output has whole keys and the fencing tokens.
 The command reads up to 200,000 items.`,
     isRepeatable: true,
-    load: async () => (await import('../commands/work-sets.js')).show,
+    load: async () => (await import('../commands/work-sets.ts')).show,
   },
   {
     name: 'work-sets release',
@@ -90,7 +90,7 @@ The command reads up to 200,000 items.`,
     details: `The cluster immediately rejects writes fenced with the owner's token, but the owner may keep running
 until it is notified. The item then starts again with a new token, usually on the same worker.
 This also ends the wait after a RetryAfterError. To stop an item for good, delete its key.`,
-    load: async () => (await import('../commands/work-sets.js')).release,
+    load: async () => (await import('../commands/work-sets.ts')).release,
   },
   {
     name: 'queues list',
@@ -98,7 +98,7 @@ This also ends the wait after a RetryAfterError. To stop an item for good, delet
     args: '',
     summary: 'list queues with the number of jobs in each state',
     isRepeatable: true,
-    load: async () => (await import('../commands/queues.js')).list,
+    load: async () => (await import('../commands/queues.ts')).list,
   },
   {
     name: 'queues show',
@@ -110,7 +110,7 @@ Of the first 20,000 groups, it lists the 20 deepest that are blocked, and the 10
 A job behind the head of its group has the state waiting, and counts as ready. Active jobs include
 those that a consumer has claimed ahead, so they can exceed its concurrency.`,
     isRepeatable: true,
-    load: async () => (await import('../commands/queues.js')).show,
+    load: async () => (await import('../commands/queues.ts')).show,
   },
   {
     name: 'queues group',
@@ -118,7 +118,7 @@ those that a consumer has claimed ahead, so they can exceed its concurrency.`,
     summary: 'show the head and the next jobs of one group',
     details: 'Lists 10 jobs behind the head. The search for the head has the limits of `queues find`.',
     isRepeatable: true,
-    load: async () => (await import('../commands/queues.js')).group,
+    load: async () => (await import('../commands/queues.ts')).group,
   },
   {
     name: 'queues find',
@@ -127,7 +127,7 @@ those that a consumer has claimed ahead, so they can exceed its concurrency.`,
     details: 'The search reads at most 20,000 jobs or 8 MiB in each state. A completed job is not stored.',
     options: [{ name: 'group', value: 'GROUP', summary: 'search only this group, for a queue with more waiting jobs' }],
     isRepeatable: true,
-    load: async () => (await import('../commands/queues.js')).find,
+    load: async () => (await import('../commands/queues.ts')).find,
   },
   {
     name: 'queues dead',
@@ -136,7 +136,7 @@ those that a consumer has claimed ahead, so they can exceed its concurrency.`,
     details: 'The JSON output has the payload of each job.',
     options: [{ name: 'limit', value: 'COUNT', summary: 'maximum number of dead letters; default 100' }],
     isRepeatable: true,
-    load: async () => (await import('../commands/queues.js')).dead,
+    load: async () => (await import('../commands/queues.ts')).dead,
   },
   {
     name: 'queues retry',
@@ -144,7 +144,7 @@ those that a consumer has claimed ahead, so they can exceed its concurrency.`,
     summary: 'move dead letters to the end of their queue',
     details: 'Each job starts again with attempt 1. A job that has blocked its group stays its first job.',
     options: [allOption, errorOption],
-    load: async () => (await import('../commands/queues.js')).retry,
+    load: async () => (await import('../commands/queues.ts')).retry,
   },
   {
     name: 'queues discard',
@@ -152,21 +152,21 @@ those that a consumer has claimed ahead, so they can exceed its concurrency.`,
     summary: 'delete dead letters',
     details: 'A group that the dead letter has blocked continues with its next job.',
     options: [allOption, errorOption],
-    load: async () => (await import('../commands/queues.js')).discard,
+    load: async () => (await import('../commands/queues.ts')).discard,
   },
   {
     name: 'queues release',
     args: 'NAME ID',
     summary: 'return an active job to the front of its queue',
     details: 'The running attempt is fenced, its signal aborts, and it does not count.',
-    load: async () => (await import('../commands/queues.js')).release,
+    load: async () => (await import('../commands/queues.ts')).release,
   },
   {
     name: 'queues cancel',
     args: 'NAME ID',
     summary: 'delete one job in any state',
     details: 'A running attempt is fenced, and its signal aborts.',
-    load: async () => (await import('../commands/queues.js')).cancel,
+    load: async () => (await import('../commands/queues.ts')).cancel,
   },
   {
     name: 'queues cancel-group',
@@ -174,7 +174,7 @@ those that a consumer has claimed ahead, so they can exceed its concurrency.`,
     summary: 'delete all jobs and dead letters of one group',
     details: `A running attempt is fenced, and its signal aborts. Jobs that are added meanwhile remain. --timeout
 limits the whole deletion: after a timeout, run the command again for the rest.`,
-    load: async () => (await import('../commands/queues.js')).emptyGroup,
+    load: async () => (await import('../commands/queues.ts')).emptyGroup,
   },
   {
     name: 'queues schedules',
@@ -185,21 +185,21 @@ limits the whole deletion: after a timeout, run the command again for the rest.`
       { name: 'from', value: 'ID', summary: 'start the list at this schedule' },
     ],
     isRepeatable: true,
-    load: async () => (await import('../commands/queue-schedules.js')).list,
+    load: async () => (await import('../commands/queue-schedules.ts')).list,
   },
   {
     name: 'queues trigger',
     args: 'NAME ID',
     summary: 'add a job of a schedule now',
     details: 'The due times do not change. The command fails while an earlier job of the schedule waits or runs.',
-    load: async () => (await import('../commands/queue-schedules.js')).trigger,
+    load: async () => (await import('../commands/queue-schedules.ts')).trigger,
   },
   {
     name: 'queues unschedule',
     args: 'NAME ID',
     summary: 'delete a schedule of a queue',
     details: 'A job that the schedule has already added stays.',
-    load: async () => (await import('../commands/queue-schedules.js')).remove,
+    load: async () => (await import('../commands/queue-schedules.ts')).remove,
   },
   {
     name: 'queues remove',
@@ -208,7 +208,7 @@ limits the whole deletion: after a timeout, run the command again for the rest.`
     summary: 'delete a queue with all its jobs, dead letters and schedules',
     details: `Active jobs can no longer be acknowledged. Stop the producers and consumers first: any that still
 run create the queue again.`,
-    load: async () => (await import('../commands/queues.js')).remove,
+    load: async () => (await import('../commands/queues.ts')).remove,
   },
   {
     name: 'feeds list',
@@ -217,7 +217,7 @@ run create the queue again.`,
     summary: 'list change feeds with their cursor and lag',
     details: 'LAG counts the revisions of all keys. A feed whose own changes wait is shown as stalled.',
     isRepeatable: true,
-    load: async () => (await import('../commands/feeds.js')).list,
+    load: async () => (await import('../commands/feeds.ts')).list,
   },
   {
     name: 'feeds show',
@@ -229,7 +229,7 @@ history after the cursor is gone, so the next consumer starts with a snapshot) o
 feed's prefix. While that prefix is quiet, the consumer advances the cursor every 5 s.
 A feed is stalled if its snapshot or a change under its prefix has waited for 20 s.`,
     isRepeatable: true,
-    load: async () => (await import('../commands/feeds.js')).show,
+    load: async () => (await import('../commands/feeds.ts')).show,
   },
   {
     name: 'feeds reset',
@@ -238,6 +238,6 @@ A feed is stalled if its snapshot or a change under its prefix has waited for 20
     details: `The consumer starts again with a snapshot, even if its sink stores a cursor. A running consumer
 detects the reset when it next stores the cursor. Reset an abandoned feed so that its cursor no
 longer holds back automatic compaction.`,
-    load: async () => (await import('../commands/feeds.js')).reset,
+    load: async () => (await import('../commands/feeds.ts')).reset,
   },
 ];

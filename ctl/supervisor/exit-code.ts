@@ -1,7 +1,7 @@
 /** The exit codes of the `run` commands: the command's own code, or one that explains why it did not finish. */
 import { constants } from 'node:os';
-import type { Output } from '../output/output.js';
-import type { SupervisedEnd } from './supervised-run.js';
+import type { Output } from '../output/output.ts';
+import type { SupervisedEnd } from './supervised-run.ts';
 
 export const runExitCodes = {
   /** The lock was lost, and the command was terminated. */

@@ -1,8 +1,8 @@
 /** Decides whether SIGHUP is ignored. Node.js resets ignored signals at startup, so nohup is inferred from stdio. */
 import { closeSync, fstatSync, openSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import type { Host } from '../core/host.js';
-import type { Output } from '../output/output.js';
+import type { Host } from '../core/host.ts';
+import type { Output } from '../output/output.ts';
 
 /** Calls `listener` for each signal that the command should receive, until the returned function is called. */
 export function onForwardedSignal(

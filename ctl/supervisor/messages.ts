@@ -1,5 +1,5 @@
 /** The IPC messages between the lock holder and the watchdog process that runs its command. */
-import type { Instant, Deadlines } from './deadlines.js';
+import type { Instant, Deadlines } from './deadlines.ts';
 
 export type ToWatchdog =
   | {

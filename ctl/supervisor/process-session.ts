@@ -1,7 +1,7 @@
 /** Signals and awaits a POSIX session: a command and its descendants, except those that called `setsid` (daemons). */
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Instant, isPast } from './deadlines.js';
+import { type Instant, isPast } from './deadlines.ts';
 
 interface Found {
   readonly pid: number;

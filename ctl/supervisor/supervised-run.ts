@@ -1,11 +1,10 @@
 /** The lock holder's side of a supervised command: starts the watchdog, extends its deadlines, reports the result. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { join } from 'node:path';
-import { Failure } from '../core/failure.js';
-import type { Ended, FromWatchdog, ToWatchdog } from './messages.js';
-import { endSession, sessionsWith, signalSession } from './process-session.js';
-import { earliest, type Instant, instant, isPast, later, type Deadlines, deadlinesOf } from './deadlines.js';
+import { Failure } from '../core/failure.ts';
+import type { Ended, FromWatchdog, ToWatchdog } from './messages.ts';
+import { endSession, sessionsWith, signalSession } from './process-session.ts';
+import { earliest, type Instant, instant, isPast, later, type Deadlines, deadlinesOf } from './deadlines.ts';
 
 /** The state of a held lock, as provided by the SDK's `Grant` and `CronRun`. */
 export interface HeldLock {
@@ -65,7 +64,7 @@ export class SupervisedRun {
     this.#command = command;
     this.#deadlines = this.#currentDeadlines();
     // `detached` gives the watchdog its own POSIX session, so that Ctrl-C does not reach it.
-    this.#watchdog = fork(join(import.meta.dirname, 'watchdog.js'), {
+    this.#watchdog = fork(new URL('./watchdog.ts', import.meta.url), {
       detached: true,
       stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
       env: { ...process.env, _QUORATE_RUN: this.#id },

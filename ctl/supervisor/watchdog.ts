@@ -3,10 +3,10 @@
  * It is a separate process, so the deadlines hold even if the holder is stopped or killed. See contributing/adr/0026.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import type { FromWatchdog, ToWatchdog } from './messages.js';
-import { awaitSession, endSession, isAlive, signalSession } from './process-session.js';
-import { DUPLICATE_WAIT_MS, SignalRelay } from './signal-relay.js';
-import { earliest, type Instant, instant, isPast, later, type Deadlines } from './deadlines.js';
+import type { FromWatchdog, ToWatchdog } from './messages.ts';
+import { awaitSession, endSession, isAlive, signalSession } from './process-session.ts';
+import { DUPLICATE_WAIT_MS, SignalRelay } from './signal-relay.ts';
+import { earliest, type Instant, instant, isPast, later, type Deadlines } from './deadlines.ts';
 
 /** The deadlines for terminating the command are polled at this interval, because a timer ignores system suspend. */
 const POLL_MS = 50;

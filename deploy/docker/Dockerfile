@@ -17,7 +17,7 @@ RUN sh build.sh "$ENGINE"
 FROM --platform=$BUILDPLATFORM $NODE_IMAGE AS modules
 WORKDIR /build
 COPY package.json package-lock.json ./
-RUN npm ci --omit=dev --omit=optional --omit=peer --workspaces=false
+RUN npm ci --omit=dev --omit=optional --omit=peer
 
 FROM --platform=$BUILDPLATFORM $NODE_IMAGE AS code
 WORKDIR /build

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient, RetryAfterError } from 'quorate';
 import { z } from 'zod';
-import { openPool } from './database.js';
-import { runConnectors } from './service.js';
+import { openPool } from './database.ts';
+import { runConnectors } from './service.ts';
 
 async function pull(url: string, position: number, signal: AbortSignal): Promise<string[]> {
   const response = await fetch(`${url}?after=${position}`, { signal });

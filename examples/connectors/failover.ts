@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { workSet } from 'quorate';
 import { explore, type TestCluster, trackCalls } from 'quorate/testing';
-import { migrate, openPool, Tenant } from './database.js';
-import { runConnectors } from './service.js';
-import { startWebhooks } from './webhooks.js';
+import { migrate, openPool, Tenant } from './database.ts';
+import { runConnectors } from './service.ts';
+import { startWebhooks } from './webhooks.ts';
 
 const database = openPool({ options: '-c search_path=connectors_test' });
 const MESSAGES = ['m1', 'm2', 'm3', 'm4', 'm5', 'm6'];

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Pool } from 'pg';
 import { type Client, del, isQuorateError, put, reportProgress, type Term, type WorkItem, workSet } from 'quorate';
 import { fenced } from 'quorate/fence';
-import { type Pull, readPosition, saveMessages, Tenant } from './database.js';
+import { type Pull, readPosition, saveMessages, Tenant } from './database.ts';
 
 const OPTIONS = { releaseOnDisconnect: true, progressTimeout: 30_000 };
 

@@ -3,8 +3,8 @@ import { createServer } from 'node:http';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient, isLive, isReady } from 'quorate';
-import { openPool } from './database.js';
-import { type Payout, startPayouts } from './service.js';
+import { openPool } from './database.ts';
+import { type Payout, startPayouts } from './service.ts';
 
 async function transfer({ id, seller, amount }: Payout, signal: AbortSignal): Promise<void> {
   const headers = { 'Idempotency-Key': id };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { explore, type TestCluster, trackCalls } from 'quorate/testing';
-import { migrate, openPool } from './database.js';
-import { type Payout, startPayouts } from './service.js';
+import { migrate, openPool } from './database.ts';
+import { type Payout, startPayouts } from './service.ts';
 
 const database = openPool({ options: '-c search_path=payouts_test' });
 

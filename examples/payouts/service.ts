@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Pool, PoolClient } from 'pg';
 import { type Client, isQuorateError, reportProgress, type Term } from 'quorate';
-import { withClaim } from './database.js';
+import { withClaim } from './database.ts';
 
 export type Payout = { id: string; seller: string; amount: number };
 export type Transfer = (payout: Payout, signal: AbortSignal) => Promise<void>;

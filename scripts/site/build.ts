@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { apiIndex, type Reflection } from './api-index.js';
-import { collectPages, root, sidebar } from './pages.js';
+import { apiIndex, type Reflection } from './api-index.ts';
+import { collectPages, root, sidebar } from './pages.ts';
 
 const site = import.meta.dirname;
 const dist = join(site, 'dist');

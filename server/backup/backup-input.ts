@@ -3,10 +3,10 @@ import { randomUUID } from 'node:crypto';
 import { createReadStream, existsSync, fstatSync, statSync } from 'node:fs';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { HEAD_BYTES, isGzip } from '#common/backup-format.js';
-import { decompressed, openSource } from '#common/platform/backup-stream.js';
-import { refuseOtherFormat, unreadable } from '../storage/etcd-snapshot/backup-file.js';
-import { BackupError } from '../storage/storage-errors.js';
+import { HEAD_BYTES, isGzip } from '../../common/backup-format.ts';
+import { decompressed, openSource } from '../../common/platform/backup-stream.ts';
+import { refuseOtherFormat, unreadable } from '../storage/etcd-snapshot/backup-file.ts';
+import { BackupError } from '../storage/storage-errors.ts';
 
 /** Size limit of the temporary copy. An uncompressed regular file is read in place and has no limit. */
 const COPY_BYTES_MAX = 64 * 1024 ** 3;

@@ -1,15 +1,15 @@
 /** Reads restored data back from the engine, as a starting member does, and compares it with the backup. */
 import { isDeepStrictEqual } from 'node:util';
-import { FatalError } from '../host/exit-codes.js';
-import type { AuthRecord } from '../state/model/auth-records.js';
-import { stateRange } from '../storage/codec/keys.js';
-import type { Engine } from '../storage/engine/engine.js';
-import type { LeafElement } from '../storage/etcd-snapshot/bolt-page.js';
-import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
-import { leaseFrom, revisionFrom, roleFrom, userFrom } from '../storage/etcd-snapshot/etcd-records.js';
-import { FIRST_GENERATION } from '../storage/first-state.js';
-import type { StateRecords, StoredRevision } from '../storage/member-store.js';
-import { StateScan } from '../storage/state-scan.js';
+import { FatalError } from '../host/exit-codes.ts';
+import type { AuthRecord } from '../state/model/auth-records.ts';
+import { stateRange } from '../storage/codec/keys.ts';
+import type { Engine } from '../storage/engine/engine.ts';
+import type { LeafElement } from '../storage/etcd-snapshot/bolt-page.ts';
+import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.ts';
+import { leaseFrom, revisionFrom, roleFrom, userFrom } from '../storage/etcd-snapshot/etcd-records.ts';
+import { FIRST_GENERATION } from '../storage/first-state.ts';
+import type { StateRecords, StoredRevision } from '../storage/member-store.ts';
+import { StateScan } from '../storage/state-scan.ts';
 
 const SLICE_RECORDS = 256;
 

@@ -1,17 +1,17 @@
 /** Reads from a running etcd. It calls only Authenticate, Range, MemberList and Snapshot, which change no key, lease or user. */
 import type { ConnectionOptions } from 'node:tls';
 import { Client, credentials, Metadata, type MethodDefinition } from '@grpc/grpc-js';
-import { AuthService } from '@quorate/proto/etcd/auth.js';
-import { ClusterService } from '@quorate/proto/etcd/cluster.js';
-import { KVService, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { MaintenanceService, type SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
-import type { Login } from '#common/connection-settings.js';
-import { addressOf, type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
-import { safeInteger } from '../lib/integers.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { DialCredentials } from '../rpc/grpc-js/dial-credentials.js';
-import type { SourceMember } from '../storage/etcd-snapshot/saved-members.js';
-import { BackupError } from '../storage/storage-errors.js';
+import { AuthService } from '../../proto/gen/etcd/auth.ts';
+import { ClusterService } from '../../proto/gen/etcd/cluster.ts';
+import { KVService, RangeRequest } from '../../proto/gen/etcd/kv.ts';
+import { MaintenanceService, type SnapshotResponse } from '../../proto/gen/etcd/maintenance.ts';
+import type { Login } from '../../common/connection-settings.ts';
+import { addressOf, type EndpointUrl, isSecure } from '../lib/endpoint-url.ts';
+import { safeInteger } from '../lib/integers.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { DialCredentials } from '../rpc/grpc-js/dial-credentials.ts';
+import type { SourceMember } from '../storage/etcd-snapshot/saved-members.ts';
+import { BackupError } from '../storage/storage-errors.ts';
 
 const REQUEST_TIMEOUT_MS = 10_000;
 /** A snapshot of any size may take any time, but fails if no chunk arrives for this long. */

@@ -3,7 +3,7 @@
  * works if the data is far too large for this process.
  */
 import { crc32 } from 'node:zlib';
-import { heapLimitFor } from '../lib/memory-budget.js';
+import { heapLimitFor } from '../lib/memory-budget.ts';
 import {
   grantBytes,
   KEY_BYTES,
@@ -16,9 +16,9 @@ import {
   stringBytes,
   userBytes,
   VERSION_LIST_BYTES,
-} from '../state/heap-bytes.js';
-import type { PutRevision, StateWrite } from '../state/model/result.js';
-import { REQUEST_WRITES_MAX } from '../state/model/write-limits.js';
+} from '../state/heap-bytes.ts';
+import type { PutRevision, StateWrite } from '../state/model/result.ts';
+import { REQUEST_WRITES_MAX } from '../state/model/write-limits.ts';
 
 const MIB = 1024 * 1024;
 /** The numbers in a slot of the table: the key's hash, its number of versions, and its heap if it exists now. */

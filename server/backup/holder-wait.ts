@@ -1,5 +1,5 @@
 /** Estimates from a backup how long the old cluster's lock holders can keep working after that cluster has stopped. */
-import type { StateWrite } from '../state/model/result.js';
+import type { StateWrite } from '../state/model/result.ts';
 
 export class HolderWait {
   #ttlMs = 0;

@@ -9,15 +9,15 @@ import {
   NO_DISCOVERY,
   readVariables,
   type TlsChoice,
-} from '#common/connection-settings.js';
-import { decodeSavedSecret } from '#common/saved-text.js';
-import { CommandLine } from '../config/command-line.js';
-import { ConfigError } from '../config/config.js';
-import type { Environment } from '../config/config-sources.js';
-import { type EndpointUrl, isSecure, parseClientUrl } from '../lib/endpoint-url.js';
-import { messageOf } from '../lib/quorate-error.js';
-import type { SourceSettings } from './etcd-source.js';
-import { readRestoreArgs, RESTORE_FLAGS, type RestoreArgs } from './restore-args.js';
+} from '../../common/connection-settings.ts';
+import { decodeSavedSecret } from '../../common/saved-text.ts';
+import { CommandLine } from '../config/command-line.ts';
+import { ConfigError } from '../config/config.ts';
+import type { Environment } from '../config/config-sources.ts';
+import { type EndpointUrl, isSecure, parseClientUrl } from '../lib/endpoint-url.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import type { SourceSettings } from './etcd-source.ts';
+import { readRestoreArgs, RESTORE_FLAGS, type RestoreArgs } from './restore-args.ts';
 
 const SOURCE_FLAGS = {
   endpoints: 'value',

@@ -2,12 +2,12 @@
  * Chooses the members of an imported cluster. The default is the source's member list: if each machine imported into a
  * cluster of its own, several clusters would accept writes behind one endpoint list.
  */
-import { ConfigError, type ServerConfig } from '../config/config.js';
-import type { OptionName } from '../config/config-options.js';
-import { collectGiven, type Environment } from '../config/config-sources.js';
-import { shareAddress } from '../lib/endpoint-url.js';
-import type { SourceMember } from '../storage/etcd-snapshot/saved-members.js';
-import { restoreConfig } from './restore-args.js';
+import { ConfigError, type ServerConfig } from '../config/config.ts';
+import type { OptionName } from '../config/config-options.ts';
+import { collectGiven, type Environment } from '../config/config-sources.ts';
+import { shareAddress } from '../lib/endpoint-url.ts';
+import type { SourceMember } from '../storage/etcd-snapshot/saved-members.ts';
+import { restoreConfig } from './restore-args.ts';
 
 export interface ImportMembers {
   readonly config: ServerConfig;

@@ -4,12 +4,12 @@
  */
 import { on } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import type { BackupHead } from './worker.js';
-import type { Logger } from '../lib/logger.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import { EngineError } from '../storage/engine/engine.js';
-import type { BackupSource } from '../storage/etcd-snapshot/backup.js';
-import type { BackupReader } from '../storage/member-store.js';
+import type { BackupHead } from './worker.ts';
+import type { Logger } from '../lib/logger.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import { EngineError } from '../storage/engine/engine.ts';
+import type { BackupSource } from '../storage/etcd-snapshot/backup.ts';
+import type { BackupReader } from '../storage/member-store.ts';
 
 /** The number of chunks that the worker produces ahead of the reader. */
 const AHEAD = 4;
@@ -23,7 +23,7 @@ export async function openThreadedBackup(
   logger: Logger,
   onCorruption: (corruption: Error) => void = () => undefined,
 ): Promise<BackupReader | undefined> {
-  const file = new URL('./worker.js', import.meta.url);
+  const file = new URL('./worker.ts', import.meta.url);
   const worker = new Worker(file, { workerData: source, execArgv: [] });
   worker.unref();
   const messages = on(worker, 'message');

@@ -1,9 +1,9 @@
 /** The record that a restore leaves for the member's first start, which decides whether to found or join the cluster. */
 import { createHash } from 'node:crypto';
-import { ConfigError, type ServerConfig } from '../config/config.js';
-import { IDENTITY_BYTES_MAX } from '../storage/data-dir/data-directory.js';
-import { type PendingRestore, RESTORE_ID_PREFIX } from '../storage/data-dir/identity.js';
-import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
+import { ConfigError, type ServerConfig } from '../config/config.ts';
+import { IDENTITY_BYTES_MAX } from '../storage/data-dir/data-directory.ts';
+import { type PendingRestore, RESTORE_ID_PREFIX } from '../storage/data-dir/identity.ts';
+import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.ts';
 
 /** The buckets that are equal on all members of a cluster at one revision. */
 const REPLICATED_BUCKETS = ['key', 'lease', 'auth', 'authUsers', 'authRoles', 'quorate'];

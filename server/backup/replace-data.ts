@@ -6,22 +6,22 @@
 import { existsSync } from 'node:fs';
 import { copyFile, mkdir, readdir, realpath, rename, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { ServerConfig } from '../config/config.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
-import { encodeNumber } from '../storage/codec/codec.js';
-import { metaKey } from '../storage/codec/keys.js';
-import { frameRecord } from '../storage/codec/record.js';
+import type { ServerConfig } from '../config/config.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.ts';
+import { encodeNumber } from '../storage/codec/codec.ts';
+import { metaKey } from '../storage/codec/keys.ts';
+import { frameRecord } from '../storage/codec/record.ts';
 import {
   ENGINES_ON_DISK,
   IDENTITY_FILE,
   identityFileIn,
   openDataDirectory,
-} from '../storage/data-dir/data-directory.js';
-import { readIdentity, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
-import { type Engine, EngineError, type EngineName } from '../storage/engine/engine.js';
-import { ifExists, syncDirectoryEntries, syncFolder } from '../storage/files.js';
-import { DataDirectoryError, type DataDirectoryErrorCode } from '../storage/storage-errors.js';
+} from '../storage/data-dir/data-directory.ts';
+import { readIdentity, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.ts';
+import { type Engine, EngineError, type EngineName } from '../storage/engine/engine.ts';
+import { ifExists, syncDirectoryEntries, syncFolder } from '../storage/files.ts';
+import { DataDirectoryError, type DataDirectoryErrorCode } from '../storage/storage-errors.ts';
 
 /** Errors of a directory that holds data without a usable identity file. Such a directory can be replaced. */
 const CORRUPT: readonly DataDirectoryErrorCode[] = ['IDENTITY_MISSING', 'IDENTITY_UNREADABLE', 'FORMAT_UNKNOWN'];

@@ -1,7 +1,7 @@
 /** The command line of `quorate restore`. It accepts the server's options, so that both can share flags and variables. */
-import { CommandLine } from '../config/command-line.js';
-import { ConfigError, loadConfig, type ServerConfig } from '../config/config.js';
-import type { Environment } from '../config/config-sources.js';
+import { CommandLine } from '../config/command-line.ts';
+import { ConfigError, loadConfig, type ServerConfig } from '../config/config.ts';
+import type { Environment } from '../config/config-sources.ts';
 
 /** Upper limit of `--bump-revision`: more revisions than any cluster creates between a backup and its restore. */
 const BUMP_MAX = 1_000_000_000_000_000;

@@ -3,30 +3,30 @@
  * others are discarded at the first start (bootstrap/restored-cluster.ts), so the members' states cannot differ.
  */
 import { type FileHandle, rm } from 'node:fs/promises';
-import { successorId } from '#common/cluster-lineage.js';
-import { randomId } from '../rpc/admin/random-id.js';
-import type { ServerConfig } from '../config/config.js';
-import { heapLimitBytes } from '../host/heap-limit.js';
-import type { Clock } from '../lib/clock.js';
-import { nodeSecrets } from '../secrets/node-secrets.js';
-import { LeasedKeys } from '../state/lease/leased-keys.js';
-import { LAST_RESERVED } from '../state/model/caller.js';
-import type { MemberRecord } from '../state/model/result.js';
-import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
-import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
-import { openDataDirectory } from '../storage/data-dir/data-directory.js';
-import { hexId, type MemberIdentity, readIdentity } from '../storage/data-dir/identity.js';
-import { clusterIdOfBackup } from '../storage/etcd-snapshot/backup.js';
-import { openBackupFile } from '../storage/etcd-snapshot/backup-file.js';
-import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
-import type { RestoredState } from '../storage/etcd-snapshot/restored-state.js';
-import { HeapEstimate } from './heap-estimate.js';
-import { HolderWait } from './holder-wait.js';
-import { type PendingJob, pendingRestoreOf, pendingSummary } from './pending-restore.js';
-import { replaceData } from './replace-data.js';
-import type { RestoreArgs } from './restore-args.js';
-import { restoreMember, type RestoreMemberOptions } from './restore-member.js';
-import { refuseRunningPeers } from './running-peers.js';
+import { successorId } from '../../common/cluster-lineage.ts';
+import { randomId } from '../rpc/admin/random-id.ts';
+import type { ServerConfig } from '../config/config.ts';
+import { heapLimitBytes } from '../host/heap-limit.ts';
+import type { Clock } from '../lib/clock.ts';
+import { nodeSecrets } from '../secrets/node-secrets.ts';
+import { LeasedKeys } from '../state/lease/leased-keys.ts';
+import { LAST_RESERVED } from '../state/model/caller.ts';
+import type { MemberRecord } from '../state/model/result.ts';
+import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.ts';
+import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.ts';
+import { openDataDirectory } from '../storage/data-dir/data-directory.ts';
+import { hexId, type MemberIdentity, readIdentity } from '../storage/data-dir/identity.ts';
+import { clusterIdOfBackup } from '../storage/etcd-snapshot/backup.ts';
+import { openBackupFile } from '../storage/etcd-snapshot/backup-file.ts';
+import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.ts';
+import type { RestoredState } from '../storage/etcd-snapshot/restored-state.ts';
+import { HeapEstimate } from './heap-estimate.ts';
+import { HolderWait } from './holder-wait.ts';
+import { type PendingJob, pendingRestoreOf, pendingSummary } from './pending-restore.ts';
+import { replaceData } from './replace-data.ts';
+import type { RestoreArgs } from './restore-args.ts';
+import { restoreMember, type RestoreMemberOptions } from './restore-member.ts';
+import { refuseRunningPeers } from './running-peers.ts';
 
 export interface RestoreJob extends PendingJob, Pick<RestoreArgs, 'isChecked' | 'replaces'> {
   readonly clock: Pick<Clock, 'wallTime'>;

@@ -1,9 +1,9 @@
 /** Maps the error of a restore or an import to an exit reason and a message. */
-import { ConfigError } from '../config/config.js';
-import { type ExitReason, FatalError } from '../host/exit-codes.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { BackupError } from '../storage/storage-errors.js';
-import { startFailure } from '../wiring/exit-mapping.js';
+import { ConfigError } from '../config/config.ts';
+import { type ExitReason, FatalError } from '../host/exit-codes.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { BackupError } from '../storage/storage-errors.ts';
+import { startFailure } from '../wiring/exit-mapping.ts';
 
 /** `source` names the backup in the message. */
 export function describeRestoreError(error: unknown, source: string): readonly [ExitReason, string] {

@@ -2,14 +2,14 @@
  * Creates the data directory of a new cluster's first member from a backup. The identity file has the phase `restoring`
  * until everything is durable, so that no member starts from a partial restore.
  */
-import type { MemberRecord, StateWrite } from '../state/model/result.js';
-import { stateOp } from '../storage/codec/record-ops.js';
-import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.js';
-import { bytesOfOp } from '../storage/engine/slices.js';
-import { WritePipeline } from '../storage/engine/write-pipeline.js';
-import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
-import { type RestoredState, type RestoreOptions, restoreState } from '../storage/etcd-snapshot/restored-state.js';
-import { SEEDED_LOG_START, FIRST_GENERATION, firstRecords, memberWrite } from '../storage/first-state.js';
+import type { MemberRecord, StateWrite } from '../state/model/result.ts';
+import { stateOp } from '../storage/codec/record-ops.ts';
+import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.ts';
+import { bytesOfOp } from '../storage/engine/slices.ts';
+import { WritePipeline } from '../storage/engine/write-pipeline.ts';
+import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.ts';
+import { type RestoredState, type RestoreOptions, restoreState } from '../storage/etcd-snapshot/restored-state.ts';
+import { SEEDED_LOG_START, FIRST_GENERATION, firstRecords, memberWrite } from '../storage/first-state.ts';
 import {
   hexId,
   type IdentityFile,
@@ -18,9 +18,9 @@ import {
   readIdentity,
   type StoredIdentity,
   writeIdentity,
-} from '../storage/data-dir/identity.js';
-import { DataDirectoryError } from '../storage/storage-errors.js';
-import { restoreGrant } from './restored-locks.js';
+} from '../storage/data-dir/identity.ts';
+import { DataDirectoryError } from '../storage/storage-errors.ts';
+import { restoreGrant } from './restored-locks.ts';
 
 /** The lowest feature level of a restored cluster. It covers the members and users of any backup, also of etcd's. */
 const RESTORED_LEVEL_MIN = 4;

@@ -6,8 +6,8 @@ import {
   isExpiring,
   isHeld,
   withLostExtensions,
-} from '../state/model/grant-entry.js';
-import type { RestoredIds } from '../storage/etcd-snapshot/restored-state.js';
+} from '../state/model/grant-entry.ts';
+import type { RestoredIds } from '../storage/etcd-snapshot/restored-state.ts';
 
 /**
  * Keeps an acquire request that holds its lock under an existing lease or for a duration, or that still blocks the lock

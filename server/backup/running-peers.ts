@@ -1,10 +1,10 @@
 /** Checks that the old cluster is stopped before a restore replaces data. It needs no certificate, as it sends nothing. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import type { ServerConfig } from '../config/config.js';
-import { addressOf, type EndpointUrl, parseEndpointUrl } from '../lib/endpoint-url.js';
-import { systemErrorCode } from '../storage/files.js';
-import { DataDirectoryError } from '../storage/storage-errors.js';
+import type { ServerConfig } from '../config/config.ts';
+import { addressOf, type EndpointUrl, parseEndpointUrl } from '../lib/endpoint-url.ts';
+import { systemErrorCode } from '../storage/files.ts';
+import { DataDirectoryError } from '../storage/storage-errors.ts';
 
 /** A peer that does not accept a connection within this time, including the DNS lookup, counts as stopped. */
 const CONNECT_TIMEOUT_MS = 3_000;

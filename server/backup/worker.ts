@@ -5,14 +5,14 @@
  */
 import { on } from 'node:events';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { assert } from '#common/assert.js';
-import { stateRange } from '../storage/codec/keys.js';
-import { EngineError } from '../storage/engine/engine.js';
-import { openLiveFiles } from '../storage/engine/files/live-files.js';
-import { loadedValue } from '../storage/engine/rocksdb-values.js';
-import { type BackupSource, openBackup } from '../storage/etcd-snapshot/backup.js';
-import type { BackupReader } from '../storage/member-store.js';
-import { deprioritizeThread } from '../host/thread-priority.js';
+import { assert } from '../../common/assert.ts';
+import { stateRange } from '../storage/codec/keys.ts';
+import { EngineError } from '../storage/engine/engine.ts';
+import { openLiveFiles } from '../storage/engine/files/live-files.ts';
+import { loadedValue } from '../storage/engine/rocksdb-values.ts';
+import { type BackupSource, openBackup } from '../storage/etcd-snapshot/backup.ts';
+import type { BackupReader } from '../storage/member-store.ts';
+import { deprioritizeThread } from '../host/thread-priority.ts';
 
 export type BackupHead =
   | Pick<BackupReader, 'revision' | 'bytes'>

@@ -1,19 +1,19 @@
 /** The identity and initial state of a member with an empty data directory, which bootstraps a cluster or joins one. */
-import { randomId } from '../rpc/admin/random-id.js';
-import type { ServerConfig } from '../config/config.js';
-import type { PeerDeps } from './cluster-info.js';
-import { type DiscoveryDeps, discoverOnce, withDiscovered } from './dns-discovery.js';
-import { guardIdentity } from './guarded-identity.js';
-import { agreeOnBootstrap } from './new-cluster.js';
-import { joinCluster } from './join.js';
-import { type LaterDeps, LaterMembers } from './later-members.js';
-import { bootstrappedId } from './rules/bootstrap-rules.js';
-import type { Joined } from './rules/join-rules.js';
-import { type RestoredDeps, settleRestore } from './restored-cluster.js';
-import { type Clock, systemClock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import type { EngineName } from '../storage/engine/engine.js';
-import { firstNumberOf, firstRevisionOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
+import { randomId } from '../rpc/admin/random-id.ts';
+import type { ServerConfig } from '../config/config.ts';
+import type { PeerDeps } from './cluster-info.ts';
+import { type DiscoveryDeps, discoverOnce, withDiscovered } from './dns-discovery.ts';
+import { guardIdentity } from './guarded-identity.ts';
+import { agreeOnBootstrap } from './new-cluster.ts';
+import { joinCluster } from './join.ts';
+import { type LaterDeps, LaterMembers } from './later-members.ts';
+import { bootstrappedId } from './rules/bootstrap-rules.ts';
+import type { Joined } from './rules/join-rules.ts';
+import { type RestoredDeps, settleRestore } from './restored-cluster.ts';
+import { type Clock, systemClock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { EngineName } from '../storage/engine/engine.ts';
+import { firstNumberOf, firstRevisionOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.ts';
 import {
   checkRestored,
   foundingIdentity,
@@ -21,8 +21,8 @@ import {
   readIdentity,
   type StoredIdentity,
   writeIdentity,
-} from '../storage/data-dir/identity.js';
-import type { OpenMemberStoreOptions } from '../storage/open-member-store.js';
+} from '../storage/data-dir/identity.ts';
+import type { OpenMemberStoreOptions } from '../storage/open-member-store.ts';
 
 export type InitialState = Pick<OpenMemberStoreOptions, 'identity' | 'bootstrap'>;
 

@@ -1,13 +1,13 @@
 /** Serves and fetches cluster descriptions (cluster id and members) on the peer port, before the Raft node runs. */
-import type { DescribeRequest, Hello } from '@quorate/proto/quorate/internal/peer.js';
-import { NO_DATA } from '#common/member-findings.js';
-import { systemClock } from '../lib/clock.js';
-import type { EndpointUrl } from '../lib/endpoint-url.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { fetchDescription, BootstrapPeerServer } from '../rpc/peer/describe.js';
-import { decodeDescription, type Description, encodeDescription } from '../storage/codec/description.js';
-import type { Certificates } from '../tls/certificates.js';
-import type { WaitOptions } from './startup-wait.js';
+import type { DescribeRequest, Hello } from '../../proto/gen/quorate/internal/peer.ts';
+import { NO_DATA } from '../../common/member-findings.ts';
+import { systemClock } from '../lib/clock.ts';
+import type { EndpointUrl } from '../lib/endpoint-url.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { fetchDescription, BootstrapPeerServer } from '../rpc/peer/describe.ts';
+import { decodeDescription, type Description, encodeDescription } from '../storage/codec/description.ts';
+import type { Certificates } from '../tls/certificates.ts';
+import type { WaitOptions } from './startup-wait.ts';
 
 /** The parts of a startup step that contacts peers. */
 export interface PeerDeps extends WaitOptions {

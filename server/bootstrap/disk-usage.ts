@@ -1,7 +1,7 @@
 /** Reads the size and the free space of the file system that holds a directory. */
 import type { StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
-import type { DiskUsage } from '../member/maintenance/space.js';
+import type { DiskUsage } from '../member/maintenance/space.ts';
 
 /**
  * Free inodes required. An engine creates several files at a time, and may hang if it cannot create its next WAL file.

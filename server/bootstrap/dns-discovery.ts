@@ -5,13 +5,13 @@
  */
 import { lookup } from 'node:dns/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { clusterIdOf, memberIdOf } from '../config/cluster-ids.js';
-import type { InitialMember, ServerConfig } from '../config/config.js';
-import { FatalError } from '../host/exit-codes.js';
-import { compareBigints } from '../lib/bytes.js';
-import { addressOf, type EndpointUrl, endpointUrl, type Scheme, schemeOf } from '../lib/endpoint-url.js';
-import { systemErrorCode } from '../storage/files.js';
-import { type WaitOptions, StartupWait } from './startup-wait.js';
+import { clusterIdOf, memberIdOf } from '../config/cluster-ids.ts';
+import type { InitialMember, ServerConfig } from '../config/config.ts';
+import { FatalError } from '../host/exit-codes.ts';
+import { compareBigints } from '../lib/bytes.ts';
+import { addressOf, type EndpointUrl, endpointUrl, type Scheme, schemeOf } from '../lib/endpoint-url.ts';
+import { systemErrorCode } from '../storage/files.ts';
+import { type WaitOptions, StartupWait } from './startup-wait.ts';
 
 const POLL_INTERVAL_MS = 2_000;
 /** DNS error codes for a name that does not exist or has no SRV record. */

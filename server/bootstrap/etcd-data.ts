@@ -4,12 +4,12 @@
  */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { shellWord } from '#common/format.js';
-import type { ServerConfig } from '../config/config.js';
-import { FatalError } from '../host/exit-codes.js';
-import type { Logger } from '../lib/logger.js';
-import { IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
-import { findEtcdData } from '../storage/data-dir/etcd-files.js';
+import { shellWord } from '../../common/format.ts';
+import type { ServerConfig } from '../config/config.ts';
+import { FatalError } from '../host/exit-codes.ts';
+import type { Logger } from '../lib/logger.ts';
+import { IDENTITY_FILE } from '../storage/data-dir/data-directory.ts';
+import { findEtcdData } from '../storage/data-dir/etcd-files.ts';
 
 /**
  * Throws FatalError if the data directory holds etcd's data and no member. If it holds both, only a warning is logged:

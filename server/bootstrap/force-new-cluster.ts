@@ -2,21 +2,21 @@
  * Implements `--force-new-cluster`: makes this member the only member of a new cluster, to recover from permanent quorum
  * loss. It is never automatic, because writes that only the other members had are lost.
  */
-import { compareBigints } from '../lib/bytes.js';
-import type { Logger } from '../lib/logger.js';
-import { encodeCommand } from '../node/codec/command-codec.js';
-import { encodeBatch } from '../node/codec/entry-batch.js';
-import { membersOf } from '../raft/membership.js';
-import type { Entry } from '../raft/types.js';
-import { randomId } from '../rpc/admin/random-id.js';
-import { levelOf } from '../state/command-level.js';
-import type { ChangeMemberCommand, Command } from '../state/model/command.js';
-import type { StateMachine } from '../state/state-machine.js';
-import { forcedIdentity, type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
-import type { LoadedMember, MemberStore } from '../storage/member-store.js';
-import { forcedState } from './forced-state.js';
-import { removedError } from './removal.js';
-import { decide } from './rules/decide.js';
+import { compareBigints } from '../lib/bytes.ts';
+import type { Logger } from '../lib/logger.ts';
+import { encodeCommand } from '../node/codec/command-codec.ts';
+import { encodeBatch } from '../node/codec/entry-batch.ts';
+import { membersOf } from '../raft/membership.ts';
+import type { Entry } from '../raft/types.ts';
+import { randomId } from '../rpc/admin/random-id.ts';
+import { levelOf } from '../state/command-level.ts';
+import type { ChangeMemberCommand, Command } from '../state/model/command.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import { forcedIdentity, type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.ts';
+import type { LoadedMember, MemberStore } from '../storage/member-store.ts';
+import { forcedState } from './forced-state.ts';
+import { removedError } from './removal.ts';
+import { decide } from './rules/decide.ts';
 
 export interface ForceNewClusterDeps {
   readonly store: Pick<MemberStore, 'save'>;

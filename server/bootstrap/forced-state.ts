@@ -1,14 +1,14 @@
 /** Computes the first state of a cluster that `--force-new-cluster` creates. */
-import { FEATURE_LEVEL } from '../lib/feature-level.js';
-import { checkLevel } from '../node/apply/applier.js';
-import { decodeCommands } from '../node/codec/entry-batch.js';
-import type { Entry } from '../raft/types.js';
-import { isExpiring, isHeld, withLostExtensions } from '../state/model/grant-entry.js';
-import type { StateWrite } from '../state/model/result.js';
-import type { StateMachine } from '../state/state-machine.js';
-import { bumpedCounter, counterWrites, NUMBER_MAX } from '../storage/counter-bump.js';
-import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
-import { defaultBump } from '../storage/etcd-snapshot/restored-state.js';
+import { FEATURE_LEVEL } from '../lib/feature-level.ts';
+import { checkLevel } from '../node/apply/applier.ts';
+import { decodeCommands } from '../node/codec/entry-batch.ts';
+import type { Entry } from '../raft/types.ts';
+import { isExpiring, isHeld, withLostExtensions } from '../state/model/grant-entry.ts';
+import type { StateWrite } from '../state/model/result.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import { bumpedCounter, counterWrites, NUMBER_MAX } from '../storage/counter-bump.ts';
+import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.ts';
+import { defaultBump } from '../storage/etcd-snapshot/restored-state.ts';
 
 interface ForcedState {
   readonly writes: readonly StateWrite[];

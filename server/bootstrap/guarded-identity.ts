@@ -1,6 +1,6 @@
 /** While a starting member waits for its peers, no engine is open, so no lock keeps a restore out of its directory. */
-import { FatalError } from '../host/exit-codes.js';
-import type { IdentityFile } from '../storage/data-dir/identity.js';
+import { FatalError } from '../host/exit-codes.ts';
+import type { IdentityFile } from '../storage/data-dir/identity.ts';
 
 /** Returns a view of `file` whose reads and writes reject with FatalError once another process has changed the file. */
 export async function guardIdentity(file: IdentityFile): Promise<IdentityFile> {

@@ -1,16 +1,16 @@
 /** Joins an existing cluster: a member with an empty data directory gets its id and the member list from its peers. */
-import type { ServerConfig } from '../config/config.js';
-import { hasFloorRefusal } from '../lib/feature-level.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { type PeerDeps, withDescriptionServer } from './cluster-info.js';
-import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
-import { decodeDescription, type Description } from '../storage/codec/description.js';
-import type { LaterMembers } from './later-members.js';
-import { checkClusterRelease } from './peer-releases.js';
-import { WAITING_TO_JOIN } from './rules/data-holders.js';
-import { decide } from './rules/decide.js';
-import { type JoinDecision, type Joined, unstartedMembers } from './rules/join-rules.js';
-import { StartupWait, podAdvice } from './startup-wait.js';
+import type { ServerConfig } from '../config/config.ts';
+import { hasFloorRefusal } from '../lib/feature-level.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { type PeerDeps, withDescriptionServer } from './cluster-info.ts';
+import { requestAdmission, fetchDescription } from '../rpc/peer/describe.ts';
+import { decodeDescription, type Description } from '../storage/codec/description.ts';
+import type { LaterMembers } from './later-members.ts';
+import { checkClusterRelease } from './peer-releases.ts';
+import { WAITING_TO_JOIN } from './rules/data-holders.ts';
+import { decide } from './rules/decide.ts';
+import { type JoinDecision, type Joined, unstartedMembers } from './rules/join-rules.ts';
+import { StartupWait, podAdvice } from './startup-wait.ts';
 
 const ADVICE =
   'waiting to join: add this member with `etcdctl member add`, after `member remove` if it is still listed';

@@ -5,14 +5,14 @@
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import type { ServerConfig } from '../config/config.js';
-import { shareAddress } from '../lib/endpoint-url.js';
-import type { ReadScale } from '../membership/stateful-set.js';
-import { systemErrorCode } from '../storage/files.js';
-import type { Certificates } from '../tls/certificates.js';
-import { fetchDescriptionFrom } from './cluster-info.js';
-import { PeerProbes } from './peer-probes.js';
-import type { Survey } from './rules/bootstrap-rules.js';
+import type { ServerConfig } from '../config/config.ts';
+import { shareAddress } from '../lib/endpoint-url.ts';
+import type { ReadScale } from '../membership/stateful-set.ts';
+import { systemErrorCode } from '../storage/files.ts';
+import type { Certificates } from '../tls/certificates.ts';
+import { fetchDescriptionFrom } from './cluster-info.ts';
+import { PeerProbes } from './peer-probes.ts';
+import type { Survey } from './rules/bootstrap-rules.ts';
 import {
   type DataHolder,
   type Observer,
@@ -20,7 +20,7 @@ import {
   WAITING_TO_JOIN,
   withoutSurplusPods,
   withSighting,
-} from './rules/data-holders.js';
+} from './rules/data-holders.ts';
 
 /**
  * How long bootstrap waits for a peer that exists but has never responded, as while it loads its state. The wait is

@@ -2,11 +2,11 @@
  * A cluster's only initial member has no configured peer that could reveal that its data was lost. Members that joined
  * later keep dialing it, so with an empty data directory it listens for them before it bootstraps.
  */
-import type { ServerConfig } from '../config/config.js';
-import { type PeerDeps, withDescriptionServer } from './cluster-info.js';
-import { CALLER_URLS_MAX, CALLERS_MAX, PeerProbes } from './peer-probes.js';
-import { listedAt } from './rules/guard-rules.js';
-import { StartupWait } from './startup-wait.js';
+import type { ServerConfig } from '../config/config.ts';
+import { type PeerDeps, withDescriptionServer } from './cluster-info.ts';
+import { CALLER_URLS_MAX, CALLERS_MAX, PeerProbes } from './peer-probes.ts';
+import { listedAt } from './rules/guard-rules.ts';
+import { StartupWait } from './startup-wait.ts';
 
 export interface ListenDeps extends PeerDeps {
   readonly config: Pick<ServerConfig, 'clusterId' | 'memberId' | 'listenPeerUrls' | 'initialAdvertisePeerUrls'>;

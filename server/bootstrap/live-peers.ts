@@ -1,13 +1,13 @@
 /** Checks at startup whether any peer is running. */
-import { successionOf } from '#common/cluster-lineage.js';
-import type { ServerConfig } from '../config/config.js';
-import { fetchDescriptionFrom, type PeerDeps, StartupPeerPort } from './cluster-info.js';
-import { memberName } from '../lib/member-name.js';
-import { choosePeerUrls } from '../membership/peers.js';
-import type { MemberInfo, MemberRecord } from '../state/model/result.js';
-import type { Description } from '../storage/codec/description.js';
-import type { StoredIdentity } from '../storage/data-dir/identity.js';
-import { StartupWait } from './startup-wait.js';
+import { successionOf } from '../../common/cluster-lineage.ts';
+import type { ServerConfig } from '../config/config.ts';
+import { fetchDescriptionFrom, type PeerDeps, StartupPeerPort } from './cluster-info.ts';
+import { memberName } from '../lib/member-name.ts';
+import { choosePeerUrls } from '../membership/peers.ts';
+import type { MemberInfo, MemberRecord } from '../state/model/result.ts';
+import type { Description } from '../storage/codec/description.ts';
+import type { StoredIdentity } from '../storage/data-dir/identity.ts';
+import { StartupWait } from './startup-wait.ts';
 
 export interface LivePeerDeps extends PeerDeps {
   readonly config: Pick<ServerConfig, 'listenPeerUrls' | 'initialCluster'>;

@@ -1,21 +1,21 @@
 /** Startup step 2: loads the log and the state, and handles a second cluster, removal, forced recovery and divergence. */
-import { assert } from '#common/assert.js';
-import type { ServerConfig } from '../config/config.js';
-import type { HeapAccount } from '../lib/heap-account.js';
-import { occupiedHeapBytes } from '../metrics/gc-stats.js';
-import { rebuildState } from '../node/apply/rebuild.js';
-import type { StateMachine } from '../state/state-machine.js';
-import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
-import { forcedIdentity, readIdentity } from '../storage/data-dir/identity.js';
-import type { LoadedMember, MemberStore } from '../storage/member-store.js';
-import { forceNewCluster } from './force-new-cluster.js';
-import { findLivePeer } from './live-peers.js';
-import { checkLogFault } from './log-fault.js';
-import type { OpenedStore } from './open-store.js';
-import { resyncState } from './resync-state.js';
-import { bootstrappedId } from './rules/bootstrap-rules.js';
-import { SplitGuard } from './split-guard.js';
-import type { StartContext } from './start-context.js';
+import { assert } from '../../common/assert.ts';
+import type { ServerConfig } from '../config/config.ts';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import { occupiedHeapBytes } from '../metrics/gc-stats.ts';
+import { rebuildState } from '../node/apply/rebuild.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.ts';
+import { forcedIdentity, readIdentity } from '../storage/data-dir/identity.ts';
+import type { LoadedMember, MemberStore } from '../storage/member-store.ts';
+import { forceNewCluster } from './force-new-cluster.ts';
+import { findLivePeer } from './live-peers.ts';
+import { checkLogFault } from './log-fault.ts';
+import type { OpenedStore } from './open-store.ts';
+import { resyncState } from './resync-state.ts';
+import { bootstrappedId } from './rules/bootstrap-rules.ts';
+import { SplitGuard } from './split-guard.ts';
+import type { StartContext } from './start-context.ts';
 
 export interface MemberState {
   readonly loaded: LoadedMember;

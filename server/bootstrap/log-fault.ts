@@ -2,13 +2,13 @@
  * Keeps a member out of its cluster once a leader has shown that its log is wrong. The identity file records the fault,
  * because after a restart the member could vote, or serve local reads, before a leader shows the fault again.
  */
-import { OTHER_HISTORY } from '#common/member-findings.js';
-import { FatalError } from '../host/exit-codes.js';
-import type { Logger } from '../lib/logger.js';
-import type { Fatal } from '../node/fatal.js';
-import { LostEntriesError } from '../raft/log.js';
-import { type IdentityFile, type LogFault, updateIdentity } from '../storage/data-dir/identity.js';
-import { StorageCorruptionError } from '../storage/storage-errors.js';
+import { OTHER_HISTORY } from '../../common/member-findings.ts';
+import { FatalError } from '../host/exit-codes.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { Fatal } from '../node/fatal.ts';
+import { LostEntriesError } from '../raft/log.ts';
+import { type IdentityFile, type LogFault, updateIdentity } from '../storage/data-dir/identity.ts';
+import { StorageCorruptionError } from '../storage/storage-errors.ts';
 
 export const OTHER_HISTORY_MESSAGE = [
   `${OTHER_HISTORY}, as after a restore of volumes from different moments. This member stays stopped, and keeps its data.`,

@@ -2,10 +2,10 @@
  * Moves the streams of a crowded member to the other members before a shutdown. If they all ended at once, the last
  * clients to reconnect would lose their leases. See contributing/adr/0050-move-clients-before-shutdown.md.
  */
-import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { Heartbeats } from '../rpc/call/heartbeats.js';
+import type { Clock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import type { Heartbeats } from '../rpc/call/heartbeats.ts';
 
 /** The number of streams that can reconnect together: about 80 clients with a lock and a watch. */
 export const MOVING_STREAMS_MAX = 250;

@@ -5,8 +5,8 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { FatalError } from '../host/exit-codes.js';
-import { ENGINES_ON_DISK, IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
+import { FatalError } from '../host/exit-codes.ts';
+import { ENGINES_ON_DISK, IDENTITY_FILE } from '../storage/data-dir/data-directory.ts';
 
 const ENTRIES_MAX = 1_000;
 /** The directories in which a restore or the removal of a member leaves data that is no longer in use. */

@@ -1,23 +1,23 @@
 /** Startup step 1: opens the data directory. If it is empty, the member first bootstraps or joins a cluster. */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openThreadedBackup } from '../backup/open-backup.js';
-import type { ServerConfig } from '../config/config.js';
-import { type Clock, systemClock, yieldToEventLoop } from '../lib/clock.js';
-import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
-import { openDataDirectory, resolveLinks } from '../storage/data-dir/data-directory.js';
-import { type IdentityFile, MemoryIdentityFile, readIdentity } from '../storage/data-dir/identity.js';
-import { KeptIdentityFile } from '../storage/data-dir/kept-identity.js';
-import type { Engine } from '../storage/engine/engine.js';
-import { MemoryDisk } from '../storage/engine/memory-disk.js';
-import { MemoryEngine } from '../storage/engine/memory-engine.js';
-import { ifExists } from '../storage/files.js';
-import type { MemberStore } from '../storage/member-store.js';
-import { openMemberStore } from '../storage/open-member-store.js';
-import { RestartCheck } from '../storage/restart-check.js';
-import { bootstrapOrJoin } from './bootstrap.js';
-import { refuseNearbyData } from './nearby-data.js';
-import type { StartContext } from './start-context.js';
+import { openThreadedBackup } from '../backup/open-backup.ts';
+import type { ServerConfig } from '../config/config.ts';
+import { type Clock, systemClock, yieldToEventLoop } from '../lib/clock.ts';
+import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.ts';
+import { openDataDirectory, resolveLinks } from '../storage/data-dir/data-directory.ts';
+import { type IdentityFile, MemoryIdentityFile, readIdentity } from '../storage/data-dir/identity.ts';
+import { KeptIdentityFile } from '../storage/data-dir/kept-identity.ts';
+import type { Engine } from '../storage/engine/engine.ts';
+import { MemoryDisk } from '../storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../storage/engine/memory-engine.ts';
+import { ifExists } from '../storage/files.ts';
+import type { MemberStore } from '../storage/member-store.ts';
+import { openMemberStore } from '../storage/open-member-store.ts';
+import { RestartCheck } from '../storage/restart-check.ts';
+import { bootstrapOrJoin } from './bootstrap.ts';
+import { refuseNearbyData } from './nearby-data.ts';
+import type { StartContext } from './start-context.ts';
 
 export interface OpenedStore {
   readonly store: MemberStore;

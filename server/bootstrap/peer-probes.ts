@@ -1,12 +1,12 @@
 /** Keeps the latest description of each named peer, and of peers that dial this member from another cluster. */
-import { shareAddress } from '../lib/endpoint-url.js';
-import type { Description } from '../storage/codec/description.js';
-import type { NamedPeer } from '../storage/data-dir/identity.js';
-import type { Certificates } from '../tls/certificates.js';
-import { fetchDescriptionFrom } from './cluster-info.js';
-import type { Sighting } from './rules/data-holders.js';
-import type { GuardedMember } from './rules/guard-rules.js';
-import type { DescribedPeer } from './rules/other-clusters.js';
+import { shareAddress } from '../lib/endpoint-url.ts';
+import type { Description } from '../storage/codec/description.ts';
+import type { NamedPeer } from '../storage/data-dir/identity.ts';
+import type { Certificates } from '../tls/certificates.ts';
+import { fetchDescriptionFrom } from './cluster-info.ts';
+import type { Sighting } from './rules/data-holders.ts';
+import type { GuardedMember } from './rules/guard-rules.ts';
+import type { DescribedPeer } from './rules/other-clusters.ts';
 
 /** Any program can dial the peer port, so the callers, their URLs and the rate of their probes are limited. */
 export const CALLERS_MAX = 16;

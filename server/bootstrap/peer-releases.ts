@@ -1,8 +1,8 @@
 /** Keeps a member without data from bootstrapping with, or joining, a peer whose feature level is below the floor. */
-import { floorRefusal } from '../lib/feature-level.js';
-import { memberName } from '../lib/member-name.js';
-import type { Description } from '../storage/codec/description.js';
-import { isRestoreId } from '../storage/data-dir/identity.js';
+import { floorRefusal } from '../lib/feature-level.ts';
+import { memberName } from '../lib/member-name.ts';
+import type { Description } from '../storage/codec/description.ts';
+import { isRestoreId } from '../storage/data-dir/identity.ts';
 
 /** Returns why this member must not bootstrap with the initial member `peer`, or undefined if its release is supported. */
 export function bootstrapRefusal(peer: bigint, { members, bootstrapDisks, level }: Description): string | undefined {

@@ -1,6 +1,6 @@
 /** A removed member's log may lack its removal, so the identity file records it. The member then exits at every start. */
-import { FatalError } from '../host/exit-codes.js';
-import { type IdentityFile, updateIdentity } from '../storage/data-dir/identity.js';
+import { FatalError } from '../host/exit-codes.ts';
+import { type IdentityFile, updateIdentity } from '../storage/data-dir/identity.ts';
 
 export const REMOVED_MESSAGE = [
   'this member was removed from its cluster, and no longer serves its data, which is kept.',

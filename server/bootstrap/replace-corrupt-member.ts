@@ -2,12 +2,12 @@
  * Lets a member with corrupt data rejoin its cluster as a new member, which gets all data from the leader. The data
  * directory is changed only after the cluster has committed the replacement, which needs a quorum without this member.
  */
-import type { ServerConfig } from '../config/config.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { requestAdmission } from '../rpc/peer/describe.js';
-import { canSetDataAside, setDataAside } from '../storage/data-dir/former-data.js';
-import { DataDirectoryError, type DataDirectoryErrorCode, isCorruption } from '../storage/storage-errors.js';
-import type { PeerDeps } from './cluster-info.js';
+import type { ServerConfig } from '../config/config.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { requestAdmission } from '../rpc/peer/describe.ts';
+import { canSetDataAside, setDataAside } from '../storage/data-dir/former-data.ts';
+import { DataDirectoryError, type DataDirectoryErrorCode, isCorruption } from '../storage/storage-errors.ts';
+import type { PeerDeps } from './cluster-info.ts';
 
 /** The data directory errors that a failing disk can cause. The other error codes result from wrong flags. */
 const LOSSES: readonly DataDirectoryErrorCode[] = ['ENGINE_EMPTIED', 'IDENTITY_MISSING', 'IDENTITY_UNREADABLE'];

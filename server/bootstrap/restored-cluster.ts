@@ -1,14 +1,14 @@
 /** The first start after a restore or an import: polls the named members, and founds or joins the new cluster. */
-import { tryConnection } from '../backup/running-peers.js';
-import type { ServerConfig } from '../config/config.js';
-import { FatalError } from '../host/exit-codes.js';
-import { parseEndpointUrl } from '../lib/endpoint-url.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { choosePeerUrls } from '../membership/peers.js';
-import { fetchDescription, requestAdmission } from '../rpc/peer/describe.js';
-import type { PeerTarget } from '../rpc/peer/peer-client.js';
-import { checkClusterRelease } from './peer-releases.js';
-import { decodeDescription, type Description } from '../storage/codec/description.js';
+import { tryConnection } from '../backup/running-peers.ts';
+import type { ServerConfig } from '../config/config.ts';
+import { FatalError } from '../host/exit-codes.ts';
+import { parseEndpointUrl } from '../lib/endpoint-url.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { choosePeerUrls } from '../membership/peers.ts';
+import { fetchDescription, requestAdmission } from '../rpc/peer/describe.ts';
+import type { PeerTarget } from '../rpc/peer/peer-client.ts';
+import { checkClusterRelease } from './peer-releases.ts';
+import { decodeDescription, type Description } from '../storage/codec/description.ts';
 import {
   type IdentityFile,
   type NamedPeer,
@@ -16,14 +16,14 @@ import {
   readIdentity,
   type StoredIdentity,
   writeIdentity,
-} from '../storage/data-dir/identity.js';
-import { DataDirectoryError } from '../storage/storage-errors.js';
-import { fetchDescriptionFrom, type PeerDeps, type StartupPeerPort } from './cluster-info.js';
-import { decide } from './rules/decide.js';
-import { type Joined, joinedAs } from './rules/join-rules.js';
-import { type DescribedPeer, isSameMember } from './rules/other-clusters.js';
-import { type AbsentPeer, FOUNDED, obstacleToJoining } from './rules/restore-rules.js';
-import { StartupWait } from './startup-wait.js';
+} from '../storage/data-dir/identity.ts';
+import { DataDirectoryError } from '../storage/storage-errors.ts';
+import { fetchDescriptionFrom, type PeerDeps, type StartupPeerPort } from './cluster-info.ts';
+import { decide } from './rules/decide.ts';
+import { type Joined, joinedAs } from './rules/join-rules.ts';
+import { type DescribedPeer, isSameMember } from './rules/other-clusters.ts';
+import { type AbsentPeer, FOUNDED, obstacleToJoining } from './rules/restore-rules.ts';
+import { StartupWait } from './startup-wait.ts';
 
 const RETRY_MS = 250;
 /** A peer counts as stopped only after this time, so that members that start together find each other. */

@@ -2,17 +2,17 @@
  * Replaces a diverged state with a snapshot from the leader at startup. Until then the member does not serve, lead or
  * vote. It keeps its log and its vote, because Raft's safety depends on them.
  */
-import type { InitialMember } from '../config/config.js';
-import { systemClock } from '../lib/clock.js';
-import { choosePeerUrls } from '../membership/peers.js';
-import { hello, REMOVED } from '../rpc/peer/peer-frames.js';
-import { fetchState } from '../rpc/peer/state-fetch.js';
-import type { MemberInfo } from '../state/model/result.js';
-import type { LoadedMember, MemberStore } from '../storage/member-store.js';
-import { SnapshotError } from '../storage/storage-errors.js';
-import type { PeerDeps } from './cluster-info.js';
-import { removedError } from './removal.js';
-import { StartupWait } from './startup-wait.js';
+import type { InitialMember } from '../config/config.ts';
+import { systemClock } from '../lib/clock.ts';
+import { choosePeerUrls } from '../membership/peers.ts';
+import { hello, REMOVED } from '../rpc/peer/peer-frames.ts';
+import { fetchState } from '../rpc/peer/state-fetch.ts';
+import type { MemberInfo } from '../state/model/result.ts';
+import type { LoadedMember, MemberStore } from '../storage/member-store.ts';
+import { SnapshotError } from '../storage/storage-errors.ts';
+import type { PeerDeps } from './cluster-info.ts';
+import { removedError } from './removal.ts';
+import { StartupWait } from './startup-wait.ts';
 
 export interface ResyncDeps extends PeerDeps {
   readonly store: Pick<MemberStore, 'receiveSnapshot' | 'replaceState'>;

@@ -4,12 +4,12 @@
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ServerConfig } from '../config/config.js';
-import { findUrlInUse } from '../rpc/listener/bind-all.js';
-import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
-import { identityFileIn } from '../storage/data-dir/data-directory.js';
-import { readIdentity } from '../storage/data-dir/identity.js';
-import type { DiskCalls } from '../storage/disk-calls.js';
+import type { ServerConfig } from '../config/config.ts';
+import { findUrlInUse } from '../rpc/listener/bind-all.ts';
+import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.ts';
+import { identityFileIn } from '../storage/data-dir/data-directory.ts';
+import { readIdentity } from '../storage/data-dir/identity.ts';
+import type { DiskCalls } from '../storage/disk-calls.ts';
 
 /** A process that is exiting, such as a replaced etcd, gets a second to free its ports. */
 const RETRIES_MAX = 10;

@@ -4,13 +4,13 @@
  * Afterwards, neither cluster is known to be the wrong one, so the member only reports a second cluster that dials it,
  * or a member with the data from before this cluster's bootstrap.
  */
-import { DATA_LEFT_BEHIND, formatFinding } from '#common/member-findings.js';
-import type { ServerConfig } from '../config/config.js';
-import { FatalError } from '../host/exit-codes.js';
-import type { Advisory } from '../lib/advisory.js';
-import { systemClock, type Timer } from '../lib/clock.js';
-import { choosePeerUrls } from '../membership/peers.js';
-import type { MemberInfo } from '../state/model/result.js';
+import { DATA_LEFT_BEHIND, formatFinding } from '../../common/member-findings.ts';
+import type { ServerConfig } from '../config/config.ts';
+import { FatalError } from '../host/exit-codes.ts';
+import type { Advisory } from '../lib/advisory.ts';
+import { systemClock, type Timer } from '../lib/clock.ts';
+import { choosePeerUrls } from '../membership/peers.ts';
+import type { MemberInfo } from '../state/model/result.ts';
 import {
   type ClusterConflict,
   type ClusterGuard,
@@ -19,12 +19,12 @@ import {
   type NamedPeer,
   type StoredIdentity,
   updateIdentity,
-} from '../storage/data-dir/identity.js';
-import type { PeerDeps } from './cluster-info.js';
-import { PeerProbes } from './peer-probes.js';
-import { decide } from './rules/decide.js';
-import { findLeftBehind } from './rules/left-behind.js';
-import { type DescribedPeer, isSameMember } from './rules/other-clusters.js';
+} from '../storage/data-dir/identity.ts';
+import type { PeerDeps } from './cluster-info.ts';
+import { PeerProbes } from './peer-probes.ts';
+import { decide } from './rules/decide.ts';
+import { findLeftBehind } from './rules/left-behind.ts';
+import { type DescribedPeer, isSameMember } from './rules/other-clusters.ts';
 
 /** The interval of the regular probes. A member of another cluster that dials this member is probed at once. */
 const PROBE_INTERVAL_MS = 1_000;

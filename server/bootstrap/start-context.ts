@@ -1,10 +1,10 @@
-import type { ReadScale } from '../membership/stateful-set.js';
-import type { DataPaths } from '../storage/restart-check.js';
-import type { ProcessParts } from '../wiring/parts.js';
-import type { StartupPeerPort } from './cluster-info.js';
-import type { ResolveSrv } from './dns-discovery.js';
-import type { WaitOptions } from './startup-wait.js';
-import type { DiskSpace } from './wait-for-disk.js';
+import type { ReadScale } from '../membership/stateful-set.ts';
+import type { DataPaths } from '../storage/restart-check.ts';
+import type { ProcessParts } from '../wiring/parts.ts';
+import type { StartupPeerPort } from './cluster-info.ts';
+import type { ResolveSrv } from './dns-discovery.ts';
+import type { WaitOptions } from './startup-wait.ts';
+import type { DiskSpace } from './wait-for-disk.ts';
 
 /** The objects that every step of the startup sequence receives. */
 export interface StartContext extends ProcessParts, WaitOptions {

@@ -1,8 +1,8 @@
 /** Retry pauses for startup steps that can wait indefinitely, such as for peers. A stop request aborts them. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { FatalError } from '../host/exit-codes.js';
-import { orAborted } from '../lib/aborted.js';
-import type { Logger } from '../lib/logger.js';
+import { FatalError } from '../host/exit-codes.ts';
+import { orAborted } from '../lib/aborted.ts';
+import type { Logger } from '../lib/logger.ts';
 
 export interface WaitOptions {
   readonly logger: Logger;

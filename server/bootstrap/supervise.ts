@@ -1,18 +1,18 @@
 /** Startup step 4: reports health, and shuts the member down on request, on removal or after a fatal error. */
-import type { ExitReason } from '../host/exit-codes.js';
-import type { RunningServer } from '../host/running-server.js';
-import { type Clock, systemClock, waitAtMost } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import type { Fatal } from '../node/fatal.js';
-import { recordLogFault } from './log-fault.js';
-import { moveClients } from './move-clients.js';
-import type { IdentityFile } from '../storage/data-dir/identity.js';
-import { Scrubber } from '../storage/scrubber.js';
-import { exitReasonForFatal } from '../wiring/exit-mapping.js';
-import type { OpenedStore } from './open-store.js';
-import { recordRemoval, REMOVED_MESSAGE } from './removal.js';
-import type { StartContext } from './start-context.js';
-import type { Services } from './start-services.js';
+import type { ExitReason } from '../host/exit-codes.ts';
+import type { RunningServer } from '../host/running-server.ts';
+import { type Clock, systemClock, waitAtMost } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { Fatal } from '../node/fatal.ts';
+import { recordLogFault } from './log-fault.ts';
+import { moveClients } from './move-clients.ts';
+import type { IdentityFile } from '../storage/data-dir/identity.ts';
+import { Scrubber } from '../storage/scrubber.ts';
+import { exitReasonForFatal } from '../wiring/exit-mapping.ts';
+import type { OpenedStore } from './open-store.ts';
+import { recordRemoval, REMOVED_MESSAGE } from './removal.ts';
+import type { StartContext } from './start-context.ts';
+import type { Services } from './start-services.ts';
 
 /** Time that requests in flight get to finish during a shutdown, which may take 5 s after `moveClients`. */
 const CLIENT_GRACE_MS = 1_500;

@@ -1,14 +1,14 @@
 /**
  * Waits for free disk space at startup and while receiving a snapshot. Exiting instead would only cause a restart loop.
  */
-import type { Logger } from '../lib/logger.js';
-import { messageOf } from '../lib/quorate-error.js';
-import type { DiskUsage } from '../member/maintenance/space.js';
-import { EngineError } from '../storage/engine/engine.js';
-import { isDiskFull } from '../storage/files.js';
-import { SnapshotError } from '../storage/storage-errors.js';
-import { spaceAt } from './disk-usage.js';
-import { type WaitOptions, StartupWait } from './startup-wait.js';
+import type { Logger } from '../lib/logger.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import type { DiskUsage } from '../member/maintenance/space.ts';
+import { EngineError } from '../storage/engine/engine.ts';
+import { isDiskFull } from '../storage/files.ts';
+import { SnapshotError } from '../storage/storage-errors.ts';
+import { spaceAt } from './disk-usage.ts';
+import { type WaitOptions, StartupWait } from './startup-wait.ts';
 
 const RETRY_MS = 2_000;
 /**

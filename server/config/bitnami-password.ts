@@ -1,6 +1,6 @@
 /** Reads the variables with which Bitnami's etcd image enables authentication. No message contains the password. */
-import { messageOf } from '../lib/quorate-error.js';
-import { PASSWORD_BYTES_MAX, readRootPassword } from './root-password.js';
+import { messageOf } from '../lib/quorate-error.ts';
+import { PASSWORD_BYTES_MAX, readRootPassword } from './root-password.ts';
 
 const FILE_VARIABLE = 'ETCD_ROOT_PASSWORD_FILE';
 /** The first variable that is set wins, as in Bitnami's image. */

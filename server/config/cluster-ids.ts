@@ -4,7 +4,7 @@
  * flags agree: `bootstrappedId` returns the ID that the cluster gets.
  */
 import { createHash } from 'node:crypto';
-import { compareBigints } from '../lib/bytes.js';
+import { compareBigints } from '../lib/bytes.ts';
 
 /** Returns the first 8 bytes (big-endian) of the SHA-256 of the sorted URLs and the token, joined by newlines. */
 export function memberIdOf(peerUrls: readonly string[], token: string): bigint {

@@ -1,7 +1,7 @@
 /** Separates a subcommand's own flags from the server's flags. */
-import { ConfigError } from './config.js';
-import { switchSchema } from './config-options.js';
-import { type Argument, type FlagKind, readFlags } from './flags.js';
+import { ConfigError } from './config.ts';
+import { switchSchema } from './config-options.ts';
+import { type Argument, type FlagKind, readFlags } from './flags.ts';
 
 export class CommandLine<Name extends string> {
   /** The positional argument, which may stand anywhere among the flags. Empty if there is none. */

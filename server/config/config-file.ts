@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import stripJsonComments from 'strip-json-comments';
 import type * as Yaml from 'yaml';
-import { decodeSavedText } from '#common/saved-text.js';
-import { messageOf } from '../lib/quorate-error.js';
+import { decodeSavedText } from '../../common/saved-text.ts';
+import { messageOf } from '../lib/quorate-error.ts';
 
 export type FileEntry = ValueEntry | MappingEntry;
 

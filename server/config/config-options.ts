@@ -1,11 +1,11 @@
 /** The table of a member's options. Flags, QUORATE_* variables, config file keys and help all derive from it. */
 import { isIP } from 'node:net';
 import * as z from 'zod';
-import { parseBoolean, parseDuration } from '#common/flag-values.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { parseTokenKind } from './auth-token.js';
-import { parseClientUrl, parseEndpointUrl } from '../lib/endpoint-url.js';
-import { cipherSuite } from '../tls/cipher-suites.js';
+import { parseBoolean, parseDuration } from '../../common/flag-values.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { parseTokenKind } from './auth-token.ts';
+import { parseClientUrl, parseEndpointUrl } from '../lib/endpoint-url.ts';
+import { cipherSuite } from '../tls/cipher-suites.ts';
 
 export const DEFAULT_CLUSTER_TOKEN = 'quorate-cluster';
 

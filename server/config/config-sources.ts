@@ -2,21 +2,21 @@
  * Collects raw option values: flags override environment variables, which override the config file. Values are
  * validated later. An unknown flag or key is an error, so that a misspelled option does not silently keep its default.
  */
-import { messageOf } from '../lib/quorate-error.js';
-import { PASSWORD_VARIABLES } from './bitnami-password.js';
-import { type MappingEntry, readConfigFile } from './config-file.js';
-import { isOptionName, optionNames, optionsSchema, type OptionName } from './config-options.js';
-import { classifyEtcdOption, renamedOptions } from './etcd-options.js';
-import { readFlags, serverFlags } from './flags.js';
-import { suggestion } from './nearest-name.js';
-import { EMPTY_PASSWORD_FILE } from './root-password.js';
+import { messageOf } from '../lib/quorate-error.ts';
+import { PASSWORD_VARIABLES } from './bitnami-password.ts';
+import { type MappingEntry, readConfigFile } from './config-file.ts';
+import { isOptionName, optionNames, optionsSchema, type OptionName } from './config-options.ts';
+import { classifyEtcdOption, renamedOptions } from './etcd-options.ts';
+import { readFlags, serverFlags } from './flags.ts';
+import { suggestion } from './nearest-name.ts';
+import { EMPTY_PASSWORD_FILE } from './root-password.ts';
 import {
   checkOwnVariables,
   ignoredVariable,
   isServiceVariable,
   misspells,
   refusedVariable,
-} from './unknown-variables.js';
+} from './unknown-variables.ts';
 
 /** A raw option value and its source: "--name", "QUORATE_NAME" or "/etc/quorate.yml:3: name". */
 export interface GivenValue {

@@ -6,22 +6,22 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import type { z } from 'zod';
-import type { TokenKind } from './auth-token.js';
-import { type BitnamiPassword, bitnamiPassword } from './bitnami-password.js';
-import { clusterIdOf, memberIdOf } from './cluster-ids.js';
-import { isOptionName, optionNames, optionsSchema, type OptionName, type OptionValues } from './config-options.js';
-import { collectGiven, type Environment, type GivenValue } from './config-sources.js';
-import { type Purpose, withEtcdEnvironment } from './etcd-environment.js';
-import type { Retention } from '../member/maintenance/auto-compaction.js';
-import { isAnyPort, isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
-import { checkOptionNames } from './unknown-options.js';
-import { pairProblems } from './option-pairs.js';
-import { compareBigints } from '../lib/bytes.js';
-import { laterPeerUrls, parsePodName, shortClientUrls, withPeerService } from './peer-service.js';
-import { checkNewPassword, EMPTY_PASSWORD_FILE, readRootPassword, rootPasswordProblems } from './root-password.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { holdsMember } from '../storage/data-dir/data-directory.js';
-import type { TlsSettings } from '../tls/tls-settings.js';
+import type { TokenKind } from './auth-token.ts';
+import { type BitnamiPassword, bitnamiPassword } from './bitnami-password.ts';
+import { clusterIdOf, memberIdOf } from './cluster-ids.ts';
+import { isOptionName, optionNames, optionsSchema, type OptionName, type OptionValues } from './config-options.ts';
+import { collectGiven, type Environment, type GivenValue } from './config-sources.ts';
+import { type Purpose, withEtcdEnvironment } from './etcd-environment.ts';
+import type { Retention } from '../member/maintenance/auto-compaction.ts';
+import { isAnyPort, isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.ts';
+import { checkOptionNames } from './unknown-options.ts';
+import { pairProblems } from './option-pairs.ts';
+import { compareBigints } from '../lib/bytes.ts';
+import { laterPeerUrls, parsePodName, shortClientUrls, withPeerService } from './peer-service.ts';
+import { checkNewPassword, EMPTY_PASSWORD_FILE, readRootPassword, rootPasswordProblems } from './root-password.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { holdsMember } from '../storage/data-dir/data-directory.ts';
+import type { TlsSettings } from '../tls/tls-settings.ts';
 import {
   tlsProblems,
   clientTlsOptions,
@@ -29,7 +29,7 @@ import {
   peerTlsOptions,
   type Problem,
   tlsSettings,
-} from './tls-options.js';
+} from './tls-options.ts';
 
 /** The brand of ServerConfig. Without it, the published type would be empty, and would accept any object. */
 const VALIDATED: unique symbol = Symbol('validated');
@@ -167,9 +167,11 @@ export interface InitialMember {
 /** Thrown for an invalid configuration. `problems` has one message for each problem. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
+  readonly problems: readonly string[];
 
-  constructor(readonly problems: readonly string[]) {
+  constructor(problems: readonly string[]) {
     super(`invalid configuration:\n${problems.map((problem) => `  ${problem}`).join('\n')}`);
+    this.problems = problems;
   }
 }
 

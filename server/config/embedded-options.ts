@@ -1,9 +1,9 @@
 /** Runtime checks of the arguments of `startServer`, for callers without TypeScript. Each check throws ConfigError. */
 import { inspect } from 'node:util';
-import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import { ConfigError, createConfig, type ServerConfig, throwIfAny } from './config.js';
-import { checkOptionNames } from './unknown-options.js';
+import type { Clock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import { ConfigError, createConfig, type ServerConfig, throwIfAny } from './config.ts';
+import { checkOptionNames } from './unknown-options.ts';
 
 const CLOCK_METHODS = ['now', 'wallTime', 'setTimer', 'defer'] as const satisfies readonly (keyof Clock)[];
 const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const satisfies readonly (keyof Logger)[];

@@ -4,12 +4,12 @@
  */
 import { accessSync, constants, existsSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { holdsMember, IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
-import { findEtcdData } from '../storage/data-dir/etcd-files.js';
-import { systemErrorCode } from '../storage/files.js';
-import { type OptionName, optionsSchema } from './config-options.js';
-import type { Given, GivenValue, Settings } from './config-sources.js';
-import { OPTION_PAIRS, pairProblems } from './option-pairs.js';
+import { holdsMember, IDENTITY_FILE } from '../storage/data-dir/data-directory.ts';
+import { findEtcdData } from '../storage/data-dir/etcd-files.ts';
+import { systemErrorCode } from '../storage/files.ts';
+import { type OptionName, optionsSchema } from './config-options.ts';
+import type { Given, GivenValue, Settings } from './config-sources.ts';
+import { OPTION_PAIRS, pairProblems } from './option-pairs.ts';
 
 /** The command that uses a configuration. A restore creates a new member and reads no certificate or password files. */
 export type Purpose = 'serve' | 'restore';

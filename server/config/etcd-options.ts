@@ -2,8 +2,8 @@
  * Options of etcd 3.4 to 3.7 that Quorate names differently or lacks, so that it starts with an existing etcd
  * configuration. Most are ignored with a warning. Those that decide which cluster is bootstrapped are rejected.
  */
-import type { OptionName } from './config-options.js';
-import { consequentialOptions, harmlessOptions, type IgnoredOptions } from './ignored-options.js';
+import type { OptionName } from './config-options.ts';
+import { consequentialOptions, harmlessOptions, type IgnoredOptions } from './ignored-options.ts';
 
 interface Renamed {
   readonly name: OptionName;

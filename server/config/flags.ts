@@ -1,7 +1,7 @@
 /** The flag syntax of `quorate` and its subcommands. Every subcommand accepts the server's flags besides its own. */
 import { parseArgs } from 'node:util';
-import { isSwitch, optionNames } from './config-options.js';
-import { etcdFlags } from './etcd-options.js';
+import { isSwitch, optionNames } from './config-options.ts';
+import { etcdFlags } from './etcd-options.ts';
 
 /** A `switch` needs no value. A separate `value` must not start with `--`, but a `secret` may. */
 export type FlagKind = 'switch' | 'value' | 'secret';

@@ -1,5 +1,5 @@
 /** The options whose valid values depend on a second option. */
-import type { OptionName, OptionValues } from './config-options.js';
+import type { OptionName, OptionValues } from './config-options.ts';
 
 export const OPTION_PAIRS: readonly (readonly OptionName[])[] = [
   ['heartbeat-interval', 'election-timeout'],

@@ -2,8 +2,8 @@
  * Implements `--peer-service`. All pods of a StatefulSet start with the same flags, whatever the replica count. The
  * initial members and their URLs are derived from the pod names and the headless Service.
  */
-import { type EndpointUrl, endpointUrl, schemeOf } from '../lib/endpoint-url.js';
-import type { OptionValues } from './config-options.js';
+import { type EndpointUrl, endpointUrl, schemeOf } from '../lib/endpoint-url.ts';
+import type { OptionValues } from './config-options.ts';
 
 /** Splits a pod name such as "quorate-2" into its prefix and ordinal. Returns undefined if it has no ordinal. */
 export function parsePodName(name: string): { readonly base: string; readonly number: number } | undefined {

@@ -1,8 +1,8 @@
 /** Reads the file of `--initial-root-password-file`. The configuration holds only its path, never the password. */
 import { readFileSync, statSync } from 'node:fs';
-import { decodeSavedSecret } from '#common/saved-text.js';
-import { messageOf } from '../lib/quorate-error.js';
-import type { Problem } from './tls-options.js';
+import { decodeSavedSecret } from '../../common/saved-text.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import type { Problem } from './tls-options.ts';
 
 /** A larger file means that the path is wrong. */
 export const PASSWORD_BYTES_MAX = 4_096;

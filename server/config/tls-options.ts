@@ -3,11 +3,11 @@
  * file is reported as a configuration error and does not fail the start later.
  */
 import { join } from 'node:path';
-import { type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
-import { cipherList } from '../tls/cipher-suites.js';
-import { CertificateError, readCredentials, readRevokedSerials, type TlsFile } from '../tls/credentials.js';
-import { dialSettings, hasTls, type TlsSettings } from '../tls/tls-settings.js';
-import type { OptionName, OptionValues } from './config-options.js';
+import { type EndpointUrl, isSecure } from '../lib/endpoint-url.ts';
+import { cipherList } from '../tls/cipher-suites.ts';
+import { CertificateError, readCredentials, readRevokedSerials, type TlsFile } from '../tls/credentials.ts';
+import { dialSettings, hasTls, type TlsSettings } from '../tls/tls-settings.ts';
+import type { OptionName, OptionValues } from './config-options.ts';
 
 export type Problem = readonly [name: OptionName, text: string];
 

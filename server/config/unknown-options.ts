@@ -1,5 +1,5 @@
 /** Finds the unknown options of `createConfig` and `startServer`. */
-import { suggestion } from './nearest-name.js';
+import { suggestion } from './nearest-name.ts';
 
 /** Returns a problem for each name in `given` that has a value and is not `known`. */
 export function checkOptionNames(given: object, known: readonly string[]): readonly string[] {

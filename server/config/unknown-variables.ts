@@ -3,7 +3,7 @@
  * is an error only if ignoring it may leave the member open or without its data.
  */
 import leven from 'leven';
-import { suggestion } from './nearest-name.js';
+import { suggestion } from './nearest-name.ts';
 
 type Variables = Readonly<Record<string, string | undefined>>;
 

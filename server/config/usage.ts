@@ -1,7 +1,7 @@
 /** Builds `quorate --help` from the option table. `scripts/docs.ts` builds the reference page from the same rows. */
 import * as z from 'zod';
-import { optionTopics } from './config-options.js';
-import { environmentName } from './config-sources.js';
+import { optionTopics } from './config-options.ts';
+import { environmentName } from './config-sources.ts';
 
 export interface FlagHelp {
   readonly name: string;

@@ -5,11 +5,11 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { FatalError } from '../host/exit-codes.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
-import { systemErrorCode, ifExists } from '../storage/files.js';
-import { DEV_HOST, type DevLayout, type DevMember } from './dev-plan.js';
+import { FatalError } from '../host/exit-codes.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { IDENTITY_FILE } from '../storage/data-dir/data-directory.ts';
+import { systemErrorCode, ifExists } from '../storage/files.ts';
+import { DEV_HOST, type DevLayout, type DevMember } from './dev-plan.ts';
 
 /** Records the `--members` and `--port` of a data directory. */
 const LAYOUT_FILE = 'dev.json';

@@ -5,10 +5,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { type ExitReason, exitCodes } from '../host/exit-codes.js';
-import type { Clock } from '../lib/clock.js';
-import { holdsMember } from '../storage/data-dir/data-directory.js';
-import { DEV_HOST, type DevMember, type DevPlan } from './dev-plan.js';
+import { type ExitReason, exitCodes } from '../host/exit-codes.ts';
+import type { Clock } from '../lib/clock.ts';
+import { holdsMember } from '../storage/data-dir/data-directory.ts';
+import { DEV_HOST, type DevMember, type DevPlan } from './dev-plan.ts';
 
 /** The IPC message that a member sends whenever it learns of a leader. */
 export interface LeaderReport {

@@ -1,10 +1,10 @@
 /** Turns the arguments of `quorate dev` into the flags and the environment of each member. It starts and writes nothing. */
 import { join } from 'node:path';
-import { CommandLine } from '../config/command-line.js';
-import { ConfigError, loadConfig, type ServerConfig, throwIfAny } from '../config/config.js';
-import { optionNames, type OptionName } from '../config/config-options.js';
-import { collectGiven, type Environment, environmentName } from '../config/config-sources.js';
-import { isLoopback } from '../lib/endpoint-url.js';
+import { CommandLine } from '../config/command-line.ts';
+import { ConfigError, loadConfig, type ServerConfig, throwIfAny } from '../config/config.ts';
+import { optionNames, type OptionName } from '../config/config-options.ts';
+import { collectGiven, type Environment, environmentName } from '../config/config-sources.ts';
+import { isLoopback } from '../lib/endpoint-url.ts';
 
 export interface DevMember {
   readonly name: string;

@@ -40,12 +40,10 @@ export type ExitReason = keyof typeof exitCodes;
 /** An error that prevents a member from starting or running. `reason` selects the exit code. */
 export class FatalError extends Error {
   override readonly name = 'FatalError';
+  readonly reason: ExitReason;
 
-  constructor(
-    readonly reason: ExitReason,
-    message: string,
-    options?: ErrorOptions,
-  ) {
+  constructor(reason: ExitReason, message: string, options?: ErrorOptions) {
     super(message, options);
+    this.reason = reason;
   }
 }

@@ -2,7 +2,7 @@
 import { totalmem } from 'node:os';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
-import type { Advisory } from '../lib/advisory.js';
+import type { Advisory } from '../lib/advisory.ts';
 
 const MIB = 1024 * 1024;
 /** The young generation takes three times the size of a semi-space. */

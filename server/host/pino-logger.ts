@@ -6,9 +6,9 @@
 import { constants, openSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { pino, type DestinationStream } from 'pino';
-import { escapeJson, oneLine } from '#common/control-characters.js';
-import type { LogFields, Logger } from '../lib/logger.js';
-import { messageOf } from '../lib/quorate-error.js';
+import { escapeJson, oneLine } from '../../common/control-characters.ts';
+import type { LogFields, Logger } from '../lib/logger.ts';
+import { messageOf } from '../lib/quorate-error.ts';
 
 export interface ProcessLogger extends Logger {
   /** Flushes the log, waiting at most 500 ms. Await it before exiting; later messages are dropped. */

@@ -1,6 +1,6 @@
-import type { InProcessTransport } from '../rpc/call/in-process.js';
-import type { SessionSource } from '../rpc/session/session-port.js';
-import type { ExitReason } from './exit-codes.js';
+import type { InProcessTransport } from '../rpc/call/in-process.ts';
+import type { SessionSource } from '../rpc/session/session-port.ts';
+import type { ExitReason } from './exit-codes.ts';
 
 /** A started member, as `startServer` returns it. Pass it to `connect` for an in-process client. */
 export interface RunningServer {

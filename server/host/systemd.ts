@@ -3,8 +3,8 @@
  * so this runs `systemd-notify`.
  */
 import { execFile } from 'node:child_process';
-import type { Environment } from '../config/config-sources.js';
-import type { Logger } from '../lib/logger.js';
+import type { Environment } from '../config/config-sources.ts';
+import type { Logger } from '../lib/logger.ts';
 
 const COMMAND = 'systemd-notify';
 const TIMEOUT_MS = 10_000;

@@ -5,7 +5,7 @@
  */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { nodeOptions, SEMI_SPACES } from './heap-limit.js';
+import { nodeOptions, SEMI_SPACES } from './heap-limit.ts';
 
 /** The largest semi-space as a fraction of the heap limit. A member at its alarm level has a fifth of the heap free. */
 const SEMI_SPACE_SHARE_MAX = 1 / 16;

@@ -1,9 +1,9 @@
 /** Reads a whole request body, with limits on its size and duration. */
 import type { IncomingMessage } from 'node:http';
 import { Http2ServerRequest } from 'node:http2';
-import type { Clock } from '../lib/clock.js';
-import type { HeapAccount } from '../lib/heap-account.js';
-import { RequestMemory } from '../lib/request-memory.js';
+import type { Clock } from '../lib/clock.ts';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import { RequestMemory } from '../lib/request-memory.ts';
 
 /** The time allowed for the whole body to arrive. */
 const BODY_MS = 300_000;
@@ -18,12 +18,11 @@ interface BodyDeps {
 /** The request body was too large (413), or too slow or aborted (408). */
 export class BadBody extends Error {
   override readonly name = 'BadBody';
+  readonly status: 408 | 413;
 
-  constructor(
-    readonly status: 408 | 413,
-    message: string,
-  ) {
+  constructor(status: 408 | 413, message: string) {
     super(message);
+    this.status = status;
   }
 }
 

@@ -1,9 +1,9 @@
 /** Extracts an HTTP request's gRPC metadata and socket, for the in-process calls made on its behalf. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Clock } from '../lib/clock.js';
-import type { HeapAccount } from '../lib/heap-account.js';
-import type { InProcessTransport } from '../rpc/call/in-process.js';
+import type { Clock } from '../lib/clock.ts';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import type { InProcessTransport } from '../rpc/call/in-process.ts';
 
 /** The dependencies that the JSON gateway and the REST API share. */
 export interface ApiDeps {

@@ -1,6 +1,6 @@
 /** The routes of a probe that consists of named checks: `/PROBE` with `?exclude=` and `?verbose`, and `/PROBE/CHECK`. */
-import type { Check } from '../member/health.js';
-import { type Answer, type Routes, text } from './routes.js';
+import type { Check } from '../member/health.ts';
+import { type Answer, type Routes, text } from './routes.ts';
 
 export interface Probe {
   readonly name: string;

@@ -6,19 +6,19 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createHttp2Server } from 'node:http2';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
-import { LogThrottle } from '../lib/log-throttle.js';
-import { GATEWAY_CODE_BYTES } from '../lib/memory-budget.js';
-import { CloseLog } from '../rpc/listener/close-log.js';
-import type { OriginCheck } from './origin-check.js';
-import { ConsoleHttp, type ConsoleDeps } from './console/console-http.js';
-import type { Gateway } from './gateway/gateway.js';
-import { logLimitCloses } from './limit-closes.js';
-import { restApi, type RestApiDeps } from './rest/rest-api.js';
-import { type Exchange, createExchange, reply, replyInternalError, replyAndDiscardRequest } from './reply.js';
-import { type Answer, Routes, text } from './routes.js';
-import { pipelined } from './pipelining.js';
-import { exchangeOn, isWebSocketHandshake } from './upgrades.js';
+import { UNIX_CLIENT } from '../rpc/listener/unix-socket.ts';
+import { LogThrottle } from '../lib/log-throttle.ts';
+import { GATEWAY_CODE_BYTES } from '../lib/memory-budget.ts';
+import { CloseLog } from '../rpc/listener/close-log.ts';
+import type { OriginCheck } from './origin-check.ts';
+import { ConsoleHttp, type ConsoleDeps } from './console/console-http.ts';
+import type { Gateway } from './gateway/gateway.ts';
+import { logLimitCloses } from './limit-closes.ts';
+import { restApi, type RestApiDeps } from './rest/rest-api.ts';
+import { type Exchange, createExchange, reply, replyInternalError, replyAndDiscardRequest } from './reply.ts';
+import { type Answer, Routes, text } from './routes.ts';
+import { pipelined } from './pipelining.ts';
+import { exchangeOn, isWebSocketHandshake } from './upgrades.ts';
 
 export interface ClientHttpDeps extends RestApiDeps {
   /** The probe and metrics routes, which every HTTP port serves. */
@@ -167,7 +167,7 @@ export class ClientHttp {
   }
 
   #loadGateway(): Promise<Gateway> {
-    this.#gateway ??= import('./gateway/gateway.js')
+    this.#gateway ??= import('./gateway/gateway.ts')
       .then(({ Gateway }) => new Gateway(this.#deps, this.#closeLog))
       .finally(this.#onGatewayLoaded);
     return this.#gateway;

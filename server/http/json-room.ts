@@ -1,6 +1,6 @@
 /** Checks that the heap has room to parse a JSON request, which can take a hundred times the size of its text. */
-import type { HeapAccount } from '../lib/heap-account.js';
-import { RequestMemory } from '../lib/request-memory.js';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import { RequestMemory } from '../lib/request-memory.ts';
 
 /** The heap of an object and of any other value: parsed, without its unknown fields, and as a protobuf message. */
 const OBJECT_BYTES = 400;

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { CloseLog } from '../rpc/listener/close-log.js';
+import type { CloseLog } from '../rpc/listener/close-log.ts';
 
 /** The size limit and timeouts at which Node's HTTP/1.1 server closes a connection. */
 interface Limits {

@@ -5,7 +5,7 @@
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
-import { type Answer, text } from './routes.js';
+import { type Answer, text } from './routes.ts';
 
 export interface OriginCheckOptions {
   /** The origins whose pages may use this port, such as `https://example.com`. `*` allows every origin. */

@@ -3,11 +3,11 @@
  * requests before it.
  */
 import type { Socket } from 'node:net';
-import type { HeapAccount } from '../lib/heap-account.js';
-import { REQUEST_BYTES, RequestMemory } from '../lib/request-memory.js';
-import type { CloseLog } from '../rpc/listener/close-log.js';
-import type { Exchange } from './reply.js';
-import { type Answer, text } from './routes.js';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import { REQUEST_BYTES, RequestMemory } from '../lib/request-memory.ts';
+import type { CloseLog } from '../rpc/listener/close-log.ts';
+import type { Exchange } from './reply.ts';
+import { type Answer, text } from './routes.ts';
 
 /**
  * Maximum pipelined requests queued per connection. More are rejected with 503: Node.js stops reading a socket only

@@ -6,17 +6,17 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createSecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
-import { type Logger, silentLogger } from '../lib/logger.js';
-import type { Health } from '../member/health.js';
-import type { CloseLog, RemoteAddress } from '../rpc/listener/close-log.js';
-import { bindAll } from '../rpc/listener/bind-all.js';
-import { nameUnixClient, UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
-import { type Certificates, useCertificates } from '../tls/certificates.js';
-import { logLimitCloses } from './limit-closes.js';
-import { addProbes } from './probes.js';
-import { reply, replyInternalError } from './reply.js';
-import { Routes, text } from './routes.js';
+import { type EndpointUrl, isSecure } from '../lib/endpoint-url.ts';
+import { type Logger, silentLogger } from '../lib/logger.ts';
+import type { Health } from '../member/health.ts';
+import type { CloseLog, RemoteAddress } from '../rpc/listener/close-log.ts';
+import { bindAll } from '../rpc/listener/bind-all.ts';
+import { nameUnixClient, UNIX_CLIENT } from '../rpc/listener/unix-socket.ts';
+import { type Certificates, useCertificates } from '../tls/certificates.ts';
+import { logLimitCloses } from './limit-closes.ts';
+import { addProbes } from './probes.ts';
+import { reply, replyInternalError } from './reply.ts';
+import { Routes, text } from './routes.ts';
 
 /** Maximum connections per address. Further connections are closed at once. */
 const CONNECTIONS_MAX = 1_024;

@@ -1,8 +1,8 @@
 /** The HTTP health probes `/livez`, `/readyz` and `/health`, and `/version`. */
-import { etcdApiVersion, etcdClusterVersion } from '../member/etcd-version.js';
-import type { Health } from '../member/health.js';
-import { addCheckRoutes, type Probe } from './check-routes.js';
-import { JSON_TYPE, type Routes } from './routes.js';
+import { etcdApiVersion, etcdClusterVersion } from '../member/etcd-version.ts';
+import type { Health } from '../member/health.ts';
+import { addCheckRoutes, type Probe } from './check-routes.ts';
+import { JSON_TYPE, type Routes } from './routes.ts';
 
 const STARTING = 'this member has not started yet: see its log for the reason';
 

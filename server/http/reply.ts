@@ -1,12 +1,12 @@
 /** Helpers for sending responses over both HTTP/1.1 and HTTP/2. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Http2ServerRequest } from 'node:http2';
-import { InvariantError } from '#common/assert.js';
-import type { HeapAccount } from '../lib/heap-account.js';
-import type { Logger } from '../lib/logger.js';
-import { RequestMemory } from '../lib/request-memory.js';
-import { REFUSED_BODY_TIMEOUT } from './limit-closes.js';
-import { type Answer, text } from './routes.js';
+import { InvariantError } from '../../common/assert.ts';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import type { Logger } from '../lib/logger.ts';
+import { RequestMemory } from '../lib/request-memory.ts';
+import { REFUSED_BODY_TIMEOUT } from './limit-closes.ts';
+import { type Answer, text } from './routes.ts';
 
 export interface Exchange {
   readonly request: IncomingMessage;

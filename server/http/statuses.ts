@@ -1,5 +1,5 @@
 /** The numeric code of each gRPC status, and the HTTP status that etcd's gateway maps it to. */
-import type { LocalStatus } from '../rpc/call/in-process.js';
+import type { LocalStatus } from '../rpc/call/in-process.ts';
 
 export type Failure = Omit<LocalStatus, 'wasSent'>;
 

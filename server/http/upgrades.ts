@@ -1,7 +1,7 @@
 /** Helpers for HTTP/1.1 requests with an Upgrade header, for which Node.js hands over the raw socket. */
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { type Exchange, createExchange, isStillSending } from './reply.js';
+import { type Exchange, createExchange, isStillSending } from './reply.ts';
 
 /**
  * Returns whether a request whose headers have just arrived may take over its socket as a WebSocket: a GET without a

@@ -1,4 +1,4 @@
-import { QuorateError } from './quorate-error.js';
+import { QuorateError } from './quorate-error.ts';
 
 /** Returns the signal's abort reason if it is a QuorateError, and a CANCELED error otherwise. */
 export function abortError({ reason }: AbortSignal): QuorateError {

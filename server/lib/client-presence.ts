@@ -1,5 +1,5 @@
 /** Finds out whether clients reach this member. An open connection is no proof, because its path may drop packets. */
-import type { Clock } from './clock.js';
+import type { Clock } from './clock.ts';
 
 /** The most connections that one `check` pings. */
 export const PINGS_PER_CHECK_MAX = 128;

@@ -1,6 +1,6 @@
-import { type Clock, systemTime } from '#common/clock.js';
+import { type Clock, systemTime } from '../../common/clock.ts';
 
-export type { Clock, Timer } from '#common/clock.js';
+export type { Clock, Timer } from '../../common/clock.ts';
 
 /** Converts `then`, an earlier value of `now()`, to Unix time, using the current setting of the wall clock. */
 export function wallTimeOf(then: number, clock: Pick<Clock, 'now' | 'wallTime'>): number {

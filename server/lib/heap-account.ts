@@ -17,8 +17,8 @@ import {
   REQUEST_SHARES,
   roomFor,
   USUAL_BUDGET,
-} from './memory-budget.js';
-import { LocalTally } from './owners.js';
+} from './memory-budget.ts';
+import { LocalTally } from './owners.ts';
 
 /** Thrown when the member's state does not fit into the V8 heap. */
 export class HeapError extends Error {
@@ -62,8 +62,10 @@ export class HeapAccount implements HeapLoad {
   #restBytes = 0;
   #measuredBytes = 0;
   #unloadedBytes = 0;
+  readonly limitBytes: number;
 
-  constructor(readonly limitBytes = USUAL_BUDGET.heapBytes) {
+  constructor(limitBytes = USUAL_BUDGET.heapBytes) {
+    this.limitBytes = limitBytes;
     this.budget = memoryBudget(limitBytes);
   }
 

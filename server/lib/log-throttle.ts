@@ -1,5 +1,5 @@
 /** Rate-limits log messages that clients can trigger at will: each key is logged at most once per interval. */
-import type { Clock } from './clock.js';
+import type { Clock } from './clock.ts';
 
 /** Maximum number of keys tracked. Messages with further keys are suppressed until older keys expire. */
 const KEYS_MAX = 1_000;

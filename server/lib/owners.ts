@@ -2,8 +2,8 @@
  * Keeps one application's leak from stopping the others. Each limited resource has a reserve of one sixteenth, which only
  * owners that use little may take. The reserve of a count lies above its limit. For the heap, see `isHeapReserved`.
  */
-import { HEAP_GUARANTEED, type HeapLoad, roomFor, shareOf } from './memory-budget.js';
-import { assert } from '#common/assert.js';
+import { HEAP_GUARANTEED, type HeapLoad, roomFor, shareOf } from './memory-budget.ts';
+import { assert } from '../../common/assert.ts';
 
 const RESERVE_SHARE = 1 / 16;
 /** An owner uses little up to this share of a limit, so one owner cannot exhaust the reserve. */

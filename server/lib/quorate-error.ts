@@ -125,14 +125,14 @@ export type ErrorCode =
 
 export class QuorateError extends Error {
   override readonly name = 'QuorateError';
+  readonly code: ErrorCode;
+  readonly detail: string;
 
   /** `detail` is human-readable and names the value and the limit. Programs must rely only on `code`. */
-  constructor(
-    readonly code: ErrorCode,
-    readonly detail = '',
-    options?: ErrorOptions,
-  ) {
+  constructor(code: ErrorCode, detail = '', options?: ErrorOptions) {
     super(detail === '' ? code : `${code}: ${detail}`, options);
+    this.code = code;
+    this.detail = detail;
   }
 }
 

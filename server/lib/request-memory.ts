@@ -2,8 +2,8 @@
  * The heap that one request in progress has reserved. Code that allocates in proportion to a request or to the stored
  * data reserves here first, and the transport releases everything at once when the request ends.
  */
-import type { HeapAccount } from './heap-account.js';
-import { QuorateError } from './quorate-error.js';
+import type { HeapAccount } from './heap-account.ts';
+import { QuorateError } from './quorate-error.ts';
 
 /** The closures, promises and timers of a request in progress, and its call or HTTP/2 stream. */
 export const REQUEST_BYTES = 3_072;

@@ -7,7 +7,7 @@
  * Scans run in batches. Each batch returns the key at which to resume, which stays valid across inserts and deletes
  * between batches.
  */
-import type { ByteString } from './bytes.js';
+import type { ByteString } from './bytes.ts';
 
 /** At this chunk size, shifting half a chunk on insert costs less than the binary search for the position. */
 const CHUNK_KEYS_MAX = 512;

@@ -2,7 +2,7 @@
  * A large sorted list, stored as many small sorted runs that are merged while reading. No step sorts more than one run,
  * and the merge allocates no second list.
  */
-import { Heap } from './heap.js';
+import { Heap } from './heap.ts';
 
 /** A sorted list. An array qualifies, and so does a compact form that creates its items on demand. */
 export interface Run<T> {

@@ -2,7 +2,7 @@
  * A protobuf decoder for fast paths, which expects fields in the order that WireWriter writes them. Any other input
  * puts it into a failed state: it reads nothing more, and the caller falls back to the generated decoder.
  */
-import type { ByteString } from './bytes.js';
+import type { ByteString } from './bytes.ts';
 
 const NOTHING = Buffer.alloc(0);
 const eight = new DataView(new ArrayBuffer(8));

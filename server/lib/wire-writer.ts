@@ -3,8 +3,8 @@
  * Buffer per byte string and an ArrayBuffer per message. Here, many results share one buffer, which stays allocated
  * while any of them is alive. Long-lived results should therefore use a separate writer.
  */
-import { InvariantError, assert } from '#common/assert.js';
-import type { ByteString } from './bytes.js';
+import { InvariantError, assert } from '../../common/assert.ts';
+import type { ByteString } from './bytes.ts';
 
 const SHARED_BYTES = 64 * 1024;
 /** A message that may exceed this size gets its own buffer, so that little of the shared buffer is wasted. */

@@ -1,14 +1,14 @@
 /** Serves administrative requests: membership, alarms, leadership transfer, status, hashes, defragmentation and backups. */
-import type { Clock } from '../lib/clock.js';
-import { memberName } from '../lib/member-name.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import { LIMITS } from '../node/limits.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { isLearner, isVoter } from '../raft/membership.js';
-import type { MemberInfo } from '../state/model/result.js';
-import type { HashCursor } from '../state/mvcc/hash-cursor.js';
-import type { BackupReader, MemberStore } from '../storage/member-store.js';
-import { type MemoryBackupDeps, openMemoryBackup } from './backup/memory-backup.js';
+import type { Clock } from '../lib/clock.ts';
+import { memberName } from '../lib/member-name.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import { LIMITS } from '../node/limits.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { isLearner, isVoter } from '../raft/membership.ts';
+import type { MemberInfo } from '../state/model/result.ts';
+import type { HashCursor } from '../state/mvcc/hash-cursor.ts';
+import type { BackupReader, MemberStore } from '../storage/member-store.ts';
+import { type MemoryBackupDeps, openMemoryBackup } from './backup/memory-backup.ts';
 import {
   type Admin,
   type AlarmChange,
@@ -21,8 +21,8 @@ import {
   type MemberStatus,
   type RequestOptions,
   SERIALIZABLE,
-} from './member.js';
-import { unwrapCursor, type Requests, unwrapResult } from './requests.js';
+} from './member.ts';
+import { unwrapCursor, type Requests, unwrapResult } from './requests.ts';
 
 /** Default timeout of a Hash or HashKV request. It is long because the request reads the whole history. */
 const HASH_MS_MAX = 3_600_000;

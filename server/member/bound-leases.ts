@@ -1,8 +1,8 @@
 /** Tracks the leases that are bound to one keepalive stream, and reports them to the leader if the client disconnects. */
-import { QuorateError } from '../lib/quorate-error.js';
-import { LIMITS } from '../node/limits.js';
-import type { LeaseBinding } from '../node/ports.js';
-import type { MemberDeps } from './requests.js';
+import { QuorateError } from '../lib/quorate-error.ts';
+import { LIMITS } from '../node/limits.ts';
+import type { LeaseBinding } from '../node/ports.ts';
+import type { MemberDeps } from './requests.ts';
 
 const GRACE_MS = { min: 100, max: 60_000 } as const;
 /** An epoch consists of two safe integers, two separators and the number of a stream. */

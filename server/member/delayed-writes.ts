@@ -2,7 +2,7 @@
  * Holds the writes that wait for a permission check, and the later writes of their sessions. A write that overtook an
  * earlier one of its session would fail with SEQUENCE_GAP. The limit on requests in flight bounds the number of writes.
  */
-import { QuorateError } from '../lib/quorate-error.js';
+import { QuorateError } from '../lib/quorate-error.ts';
 
 export interface PendingWrite<T> {
   readonly answer: Promise<T>;

@@ -3,12 +3,12 @@
  * state records extensions only from WITHDRAWAL_LEVEL on. A member that has applied that level has also applied all earlier
  * extensions, so it checks those before it proposes, and apply checks the later ones. See contributing/adr/0060-expiring-locks.md.
  */
-import { QuorateError } from '../lib/quorate-error.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { MEMBER } from '../state/model/caller.js';
-import { WITHDRAWAL_LEVEL } from '../state/model/command-kinds.js';
-import type { GrantReleaseCommand } from '../state/model/command.js';
-import type { StateMachine } from '../state/state-machine.js';
+import { QuorateError } from '../lib/quorate-error.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { MEMBER } from '../state/model/caller.ts';
+import { WITHDRAWAL_LEVEL } from '../state/model/command-kinds.ts';
+import type { GrantReleaseCommand } from '../state/model/command.ts';
+import type { StateMachine } from '../state/state-machine.ts';
 
 /** No acquire request has an empty ID, so this command releases nothing. */
 const NO_WITHDRAWAL: GrantReleaseCommand = { kind: 'grantRelease', attempt: '', to: '', unlessExtended: true };

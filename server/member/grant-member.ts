@@ -4,12 +4,12 @@
  * state, which may lag: the grant was really given, but only a transaction that compares its fencing token can prove
  * that it is still held.
  */
-import { GRANT_VALUES_BYTES_MAX } from '#common/grant-values.js';
-import type { ByteString } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import type { Action } from '../state/auth/authorize.js';
-import { type Caller, NOBODY } from '../state/model/caller.js';
+import { GRANT_VALUES_BYTES_MAX } from '../../common/grant-values.ts';
+import type { ByteString } from '../lib/bytes.ts';
+import type { Clock } from '../lib/clock.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import type { Action } from '../state/auth/authorize.ts';
+import { type Caller, NOBODY } from '../state/model/caller.ts';
 import type {
   GrantAcquireCommand,
   GrantExtendCommand,
@@ -17,12 +17,12 @@ import type {
   GrantProclaimCommand,
   GrantReleaseCommand,
   GrantReleaseOwnedCommand,
-} from '../state/model/command.js';
-import { type GrantEntry, isHeld } from '../state/model/grant-entry.js';
-import { GRANT_CAPACITY_MAX, NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.js';
-import type { GrantView } from '../state/grant/grant-table.js';
-import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
-import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
+} from '../state/model/command.ts';
+import { type GrantEntry, isHeld } from '../state/model/grant-entry.ts';
+import { GRANT_CAPACITY_MAX, NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.ts';
+import type { GrantView } from '../state/grant/grant-table.ts';
+import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.ts';
+import { type RankedName, rankedNames, type Ranking } from './grant-ranking.ts';
 import {
   type AwaitRequest,
   GrantSubscriptions,
@@ -30,12 +30,12 @@ import {
   isFresh,
   isWanted,
   lacksToken,
-} from './grant-subscriptions.js';
-import { type Withdrawal, Withdrawals } from './withdrawals.js';
-import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.js';
-import { EXPIRING_PERIOD_MS } from '../node/propose/cluster-time.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { type MemberDeps, Requests, unwrapResult } from './requests.js';
+} from './grant-subscriptions.ts';
+import { type Withdrawal, Withdrawals } from './withdrawals.ts';
+import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.ts';
+import { EXPIRING_PERIOD_MS } from '../node/propose/cluster-time.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { type MemberDeps, Requests, unwrapResult } from './requests.ts';
 
 export interface GrantReply {
   readonly header: Header;
@@ -100,7 +100,7 @@ export interface GrantRead {
 }
 
 export type { AwaitRequest };
-export { remainingMsOf } from '../state/model/grant-entry.js';
+export { remainingMsOf } from '../state/model/grant-entry.ts';
 
 /** The end of a subscription. See `SubscriptionEnd`. */
 export type NoticeReply = AwaitReply | 'lost' | 'dropped';

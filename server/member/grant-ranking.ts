@@ -1,10 +1,10 @@
 /** Sorts locks by name, hold time or number of waiters. That scans all locks, so it yields to the event loop regularly. */
-import { type ByteString, compareByteStrings } from '../lib/bytes.js';
-import { type Clock, yieldToEventLoop } from '../lib/clock.js';
-import type { GrantView } from '../state/grant/grant-table.js';
-import type { KeyRange } from '../state/model/key-range.js';
-import { SlicedSort } from '../state/mvcc/sliced-sort.js';
-import { lockNames, SLICE_ITEMS, visitInSlices } from './sliced-scan.js';
+import { type ByteString, compareByteStrings } from '../lib/bytes.ts';
+import { type Clock, yieldToEventLoop } from '../lib/clock.ts';
+import type { GrantView } from '../state/grant/grant-table.ts';
+import type { KeyRange } from '../state/model/key-range.ts';
+import { SlicedSort } from '../state/mvcc/sliced-sort.ts';
+import { lockNames, SLICE_ITEMS, visitInSlices } from './sliced-scan.ts';
 
 /** `oldest`: longest held first. `mostAwaited`: most waiters first. */
 export type GrantOrder = 'name' | 'oldest' | 'mostAwaited';

@@ -2,12 +2,12 @@
  * Reports when a lock request is granted, wanted or lost, from this member's local state. A subscription listens to its
  * own request, so a change of a lock costs the same with any number of waiters.
  */
-import type { ByteString } from '../lib/bytes.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { Action } from '../state/auth/authorize.js';
-import type { GrantView } from '../state/grant/grant-table.js';
-import type { Caller } from '../state/model/caller.js';
-import { type GrantEntry, hasToken } from '../state/model/grant-entry.js';
+import type { ByteString } from '../lib/bytes.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import type { Action } from '../state/auth/authorize.ts';
+import type { GrantView } from '../state/grant/grant-table.ts';
+import type { Caller } from '../state/model/caller.ts';
+import { type GrantEntry, hasToken } from '../state/model/grant-entry.ts';
 
 export interface AwaitRequest {
   readonly attempt: string;

@@ -1,10 +1,10 @@
 /** A member's health checks. It probes the quorum in the background, so frequent polling adds no cluster load. */
-import { type Clock, type Timer, waitAtMost } from '../lib/clock.js';
-import { memberName } from '../lib/member-name.js';
-import { messageOf } from '../lib/quorate-error.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { isVoter } from '../raft/membership.js';
-import { durationText } from './diagnosis/format.js';
+import { type Clock, type Timer, waitAtMost } from '../lib/clock.ts';
+import { memberName } from '../lib/member-name.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { isVoter } from '../raft/membership.ts';
+import { durationText } from './diagnosis/format.ts';
 
 export interface Check {
   readonly name: string;

@@ -1,23 +1,23 @@
 /** Serves the Keyspace service: directories, the bytes per prefix, the history of a key, and the objects of the recipes. */
-import { assert } from '#common/assert.js';
-import type { ByteString } from '../lib/bytes.js';
-import { type Clock, yieldToEventLoop } from '../lib/clock.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { Action } from '../state/auth/authorize.js';
-import { KeyRights } from '../state/auth/key-rights.js';
-import { MEMBER, NOBODY } from '../state/model/caller.js';
-import { exclusiveEnd, type KeyRange, prefixKeyRange, singleKeyRange } from '../state/model/key-range.js';
-import type { Event } from '../state/model/result.js';
-import type { HistoryQuery } from '../state/mvcc/history-page.js';
-import type { Children, ChildrenQuery } from '../state/mvcc/list-children.js';
-import { afterAllOf } from '../state/mvcc/revision.js';
-import type { UsageQuery, UsageScan } from '../state/mvcc/usage-scan.js';
-import type { StateMachine } from '../state/state-machine.js';
-import type { MemberStore } from '../storage/member-store.js';
-import type { Consistency, Header, RequestOptions } from './member.js';
-import type { RecipeIndex, RecipeObjects } from './recipe-index.js';
-import type { Requests } from './requests.js';
+import { assert } from '../../common/assert.ts';
+import type { ByteString } from '../lib/bytes.ts';
+import { type Clock, yieldToEventLoop } from '../lib/clock.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import type { Action } from '../state/auth/authorize.ts';
+import { KeyRights } from '../state/auth/key-rights.ts';
+import { MEMBER, NOBODY } from '../state/model/caller.ts';
+import { exclusiveEnd, type KeyRange, prefixKeyRange, singleKeyRange } from '../state/model/key-range.ts';
+import type { Event } from '../state/model/result.ts';
+import type { HistoryQuery } from '../state/mvcc/history-page.ts';
+import type { Children, ChildrenQuery } from '../state/mvcc/list-children.ts';
+import { afterAllOf } from '../state/mvcc/revision.ts';
+import type { UsageQuery, UsageScan } from '../state/mvcc/usage-scan.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import type { MemberStore } from '../storage/member-store.ts';
+import type { Consistency, Header, RequestOptions } from './member.ts';
+import type { RecipeIndex, RecipeObjects } from './recipe-index.ts';
+import type { Requests } from './requests.ts';
 
 export const USAGE_SCANS_MAX = 2;
 /** A slice takes about a millisecond. One call runs a limited number of them, so that it ends well within a timeout. */

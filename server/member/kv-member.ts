@@ -1,9 +1,9 @@
 /** Serves the KV and watch APIs: converts requests to proposals and reads, and their results to responses. */
-import type { ByteString } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
-import { HeapAccount } from '../lib/heap-account.js';
-import { isLearner } from '../raft/membership.js';
-import type { Caller } from '../state/model/caller.js';
+import type { ByteString } from '../lib/bytes.ts';
+import type { Clock } from '../lib/clock.ts';
+import { HeapAccount } from '../lib/heap-account.ts';
+import { isLearner } from '../raft/membership.ts';
+import type { Caller } from '../state/model/caller.ts';
 import type {
   Command,
   CompactCommand,
@@ -12,15 +12,15 @@ import type {
   RangeQuery,
   TxnCommand,
   TxnOp,
-} from '../state/model/command.js';
-import { isReadOnlyTxn, isSerializableTxn } from '../state/read-only-txn.js';
-import { isPlainOp } from '../state/txn/op-kinds.js';
-import type { MemberStore } from '../storage/member-store.js';
-import type { WatchLoad } from '../watch/watch-hub.js';
-import type { WatchLimits } from '../watch/watch-limits.js';
-import { AdminMember } from './admin-member.js';
-import { KeyspaceMember } from './keyspace-member.js';
-import { Replies, map } from './replies.js';
+} from '../state/model/command.ts';
+import { isReadOnlyTxn, isSerializableTxn } from '../state/read-only-txn.ts';
+import { isPlainOp } from '../state/txn/op-kinds.ts';
+import type { MemberStore } from '../storage/member-store.ts';
+import type { WatchLoad } from '../watch/watch-hub.ts';
+import type { WatchLimits } from '../watch/watch-limits.ts';
+import { AdminMember } from './admin-member.ts';
+import { KeyspaceMember } from './keyspace-member.ts';
+import { Replies, map } from './replies.ts';
 import {
   type Consistency,
   type DeleteRangeReply,
@@ -37,14 +37,14 @@ import {
   type TxnReply,
   type WatchSource,
   type WatchStream,
-} from './member.js';
-import { RangeReader } from './range-reader.js';
-import { RecipeIndex } from './recipe-index.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.js';
-import { unwrapCursor, outcomeToError, type Maybe, Requests } from './requests.js';
-import { WatchFeeder } from './watch/watch-feeder.js';
-import type { Sender } from '../lib/owners.js';
+} from './member.ts';
+import { RangeReader } from './range-reader.ts';
+import { RecipeIndex } from './recipe-index.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.ts';
+import { unwrapCursor, outcomeToError, type Maybe, Requests } from './requests.ts';
+import { WatchFeeder } from './watch/watch-feeder.ts';
+import type { Sender } from '../lib/owners.ts';
 
 export interface KvMemberOptions {
   readonly watchLimits?: Partial<WatchLimits>;

@@ -2,21 +2,21 @@
  * Serves the lease API, with TTLs in whole seconds. As in member.ts, a failed request can have taken effect only if its
  * error is OUTCOME_UNKNOWN.
  */
-import { type ByteString, compareBigints } from '../lib/bytes.js';
-import { yieldToEventLoop } from '../lib/clock.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import type { Random } from '../lib/random.js';
-import type { LogIndex } from '../raft/types.js';
-import { type Caller, NOBODY } from '../state/model/caller.js';
-import type { LeaseGrantCommand } from '../state/model/command.js';
-import { LEASE_TTL_MS_MAX } from '../state/lease-commands.js';
-import { SlicedSort } from '../state/mvcc/sliced-sort.js';
-import type { LeaseBinding, LeaseTime } from '../node/ports.js';
-import { LIMITS } from '../node/limits.js';
-import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.js';
-import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
-import { type MemberDeps, Requests, unwrapResult } from './requests.js';
-import { OUTAGE_GRACE_MS_MAX, type OutageGrace, outageGraceOf } from '../lib/outage-grace.js';
+import { type ByteString, compareBigints } from '../lib/bytes.ts';
+import { yieldToEventLoop } from '../lib/clock.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import type { Random } from '../lib/random.ts';
+import type { LogIndex } from '../raft/types.ts';
+import { type Caller, NOBODY } from '../state/model/caller.ts';
+import type { LeaseGrantCommand } from '../state/model/command.ts';
+import { LEASE_TTL_MS_MAX } from '../state/lease-commands.ts';
+import { SlicedSort } from '../state/mvcc/sliced-sort.ts';
+import type { LeaseBinding, LeaseTime } from '../node/ports.ts';
+import { LIMITS } from '../node/limits.ts';
+import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.ts';
+import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.ts';
+import { type MemberDeps, Requests, unwrapResult } from './requests.ts';
+import { OUTAGE_GRACE_MS_MAX, type OutageGrace, outageGraceOf } from '../lib/outage-grace.ts';
 
 export interface LeaseGrantRequest extends OutageGrace {
   readonly id: bigint;

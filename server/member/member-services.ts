@@ -1,7 +1,7 @@
-import { type AuthMemberDeps, NodeAuthMember } from './auth/auth-member.js';
-import { NodeGrantMember } from './grant-member.js';
-import { type LeaseMemberDeps, NodeLeaseMember } from './lease-member.js';
-import { NodeSessionMember, type SessionMemberDeps } from './session-member.js';
+import { type AuthMemberDeps, NodeAuthMember } from './auth/auth-member.ts';
+import { NodeGrantMember } from './grant-member.ts';
+import { type LeaseMemberDeps, NodeLeaseMember } from './lease-member.ts';
+import { NodeSessionMember, type SessionMemberDeps } from './session-member.ts';
 
 export type MemberServicesDeps = LeaseMemberDeps & AuthMemberDeps & Omit<SessionMemberDeps, 'leases'>;
 

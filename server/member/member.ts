@@ -3,11 +3,11 @@
  * and rejects with QuorateError except on a bug or a disk failure. OUTCOME_UNKNOWN means that the request may have
  * taken effect; a definite error code means that it did not.
  */
-import type { ByteString } from '../lib/bytes.js';
-import type { RequestMemory } from '../lib/request-memory.js';
-import type { ServingState } from '../node/health/serving.js';
-import type { BackupReader } from '../storage/member-store.js';
-import { type Caller, MEMBER } from '../state/model/caller.js';
+import type { ByteString } from '../lib/bytes.ts';
+import type { RequestMemory } from '../lib/request-memory.ts';
+import type { ServingState } from '../node/health/serving.ts';
+import type { BackupReader } from '../storage/member-store.ts';
+import { type Caller, MEMBER } from '../state/model/caller.ts';
 import type {
   Alarm,
   ChangeAlarmCommand,
@@ -17,18 +17,18 @@ import type {
   PutCommand,
   RangeQuery,
   TxnCommand,
-} from '../state/model/command.js';
-import type { KeyValue, MemberInfo, RangeResult, TxnOpResult } from '../state/model/result.js';
-import type { StreamReader, WatchStream } from '../watch/watch-stream.js';
-import type { Sender } from '../lib/owners.js';
+} from '../state/model/command.ts';
+import type { KeyValue, MemberInfo, RangeResult, TxnOpResult } from '../state/model/result.ts';
+import type { StreamReader, WatchStream } from '../watch/watch-stream.ts';
+import type { Sender } from '../lib/owners.ts';
 
 export type { ServingState };
-export { READY_ELECTIONS } from '../node/health/serving.js';
-export type { WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../watch/watch-output.js';
-export { estimateEventBytes as eventSize } from '../watch/event-run.js';
-export { STALL_CHECK_MS, STALLED_MS_MAX } from '../watch/watch-limits.js';
-export { isWatchFault } from '../watch/watch-output.js';
-export type { LargeKind, StreamReader, StreamWatcher, WatchStream } from '../watch/watch-stream.js';
+export { READY_ELECTIONS } from '../node/health/serving.ts';
+export type { WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../watch/watch-output.ts';
+export { estimateEventBytes as eventSize } from '../watch/event-run.ts';
+export { STALL_CHECK_MS, STALLED_MS_MAX } from '../watch/watch-limits.ts';
+export { isWatchFault } from '../watch/watch-output.ts';
+export type { LargeKind, StreamReader, StreamWatcher, WatchStream } from '../watch/watch-stream.ts';
 
 export interface Header {
   readonly clusterId: bigint;

@@ -2,16 +2,16 @@
  * Applies the rule of lib/owners.ts to leases, locks and sessions. A member checks it before proposing, not during apply,
  * so that all releases apply the log alike. Requests in flight can exceed a limit.
  */
-import { clientOfSession } from '#common/client-name.js';
-import { limitFor, type Owner, ownerLabel, type OwnerTally } from '../lib/owners.js';
-import { type ErrorCode, QuorateError } from '../lib/quorate-error.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { EXPIRING_LOCKS_MAX, GRANT_NAMES_MAX } from '../state/grant/grant-limits.js';
-import { ownerOfLease } from '../state/lease/lease-table.js';
-import type { Caller } from '../state/model/caller.js';
-import type { Command, Stamp } from '../state/model/command.js';
-import { SESSIONS_MAX } from '../state/session/session-limits.js';
-import type { StateMachine } from '../state/state-machine.js';
+import { clientOfSession } from '../../common/client-name.ts';
+import { limitFor, type Owner, ownerLabel, type OwnerTally } from '../lib/owners.ts';
+import { type ErrorCode, QuorateError } from '../lib/quorate-error.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { EXPIRING_LOCKS_MAX, GRANT_NAMES_MAX } from '../state/grant/grant-limits.ts';
+import { ownerOfLease } from '../state/lease/lease-table.ts';
+import type { Caller } from '../state/model/caller.ts';
+import type { Command, Stamp } from '../state/model/command.ts';
+import { SESSIONS_MAX } from '../state/session/session-limits.ts';
+import type { StateMachine } from '../state/state-machine.ts';
 
 export const LEASES_MAX = 1_000_000;
 /**

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../lib/clock.js';
+import type { Clock, Timer } from '../lib/clock.ts';
 
 /** A background task that calls `check` repeatedly. Each interval starts when the previous check has finished. */
 export abstract class PeriodicTask {

@@ -2,17 +2,17 @@
  * Runs a range cursor to completion. A small in-memory read completes synchronously. Other reads run in slices that
  * yield to the event loop, and load the values of old revisions from the store.
  */
-import { type Clock, yieldToEventLoop } from '../lib/clock.js';
-import type { HeapAccount } from '../lib/heap-account.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import { RequestMemory } from '../lib/request-memory.js';
-import { RANGE_SLICE_KEYS, type RangeCursor } from '../state/mvcc/range-cursor.js';
-import type { RangeResult } from '../state/model/result.js';
-import type { StateMachine } from '../state/state-machine.js';
-import type { MemberStore, StoredRevision } from '../storage/member-store.js';
-import { LIMITS } from '../node/limits.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { stringBytes } from '../state/heap-bytes.js';
+import { type Clock, yieldToEventLoop } from '../lib/clock.ts';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import { RequestMemory } from '../lib/request-memory.ts';
+import { RANGE_SLICE_KEYS, type RangeCursor } from '../state/mvcc/range-cursor.ts';
+import type { RangeResult } from '../state/model/result.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import type { MemberStore, StoredRevision } from '../storage/member-store.ts';
+import { LIMITS } from '../node/limits.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { stringBytes } from '../state/heap-bytes.ts';
 
 /** The heap of a read that waits for its next slice, and of a version loaded from disk without its key and value. */
 const WAITING_READ_BYTES = 2_048;

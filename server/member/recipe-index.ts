@@ -2,10 +2,10 @@
  * Knows which schedules, queues, feeds, sets and services exist in any namespace, so that listing them reads no
  * unrelated key. The index is local to the member: one scan in slices builds it, and created keys extend it.
  */
-import { layoutPattern, RECIPE_LAYOUTS } from '#common/recipes/layouts.js';
-import type { ByteString } from '../lib/bytes.js';
-import { type Clock, yieldToEventLoop } from '../lib/clock.js';
-import type { RaftNode } from '../node/raft-node.js';
+import { layoutPattern, RECIPE_LAYOUTS } from '../../common/recipes/layouts.ts';
+import type { ByteString } from '../lib/bytes.ts';
+import { type Clock, yieldToEventLoop } from '../lib/clock.ts';
+import type { RaftNode } from '../node/raft-node.ts';
 
 /** The most objects of one recipe, and the longest prefix of an object's keys. */
 export const INDEXED_OBJECTS_MAX = 5_000;

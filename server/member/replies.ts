@@ -2,16 +2,16 @@
  * Builds KV responses from the results of applied commands. Call it synchronously after the entry is applied: a
  * transaction's ranges must be opened at exactly that state.
  */
-import { QuorateError } from '../lib/quorate-error.js';
-import type { RequestMemory } from '../lib/request-memory.js';
-import { LIMITS } from '../node/limits.js';
-import { isSingleKey } from '../state/model/key-range.js';
-import { stringBytes } from '../state/heap-bytes.js';
-import type { Applied, KeyValue, PendingRange, RangeResult, TxnOpResult } from '../state/model/result.js';
-import type { DeleteRangeReply, Header, PutReply, TxnReply, TxnOpReply } from './member.js';
-import type { RangeReader } from './range-reader.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { unwrapCursor, type Maybe, unwrapResult } from './requests.js';
+import { QuorateError } from '../lib/quorate-error.ts';
+import type { RequestMemory } from '../lib/request-memory.ts';
+import { LIMITS } from '../node/limits.ts';
+import { isSingleKey } from '../state/model/key-range.ts';
+import { stringBytes } from '../state/heap-bytes.ts';
+import type { Applied, KeyValue, PendingRange, RangeResult, TxnOpResult } from '../state/model/result.ts';
+import type { DeleteRangeReply, Header, PutReply, TxnReply, TxnOpReply } from './member.ts';
+import type { RangeReader } from './range-reader.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { unwrapCursor, type Maybe, unwrapResult } from './requests.ts';
 
 /** The heap of a replaced or deleted version without its value. Its key stays in the state until a compaction. */
 const PREVIOUS_VERSION_BYTES = 112;

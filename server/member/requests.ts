@@ -2,26 +2,26 @@
  * Submits a member's proposals and reads to the node. It authorizes each request, completes it exactly once by its
  * deadline, and picks error codes that distinguish a definite failure from an unknown outcome.
  */
-import { InvariantError } from '#common/assert.js';
-import type { Clock } from '../lib/clock.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import type { Origin } from '../node/codec/logged-command.js';
-import type { Action } from '../state/auth/authorize.js';
-import { type Caller, NOBODY } from '../state/model/caller.js';
-import { describeLateDenial, explained } from '../state/auth/denial.js';
-import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
-import type { Command, GrantReleaseCommand, TxnCommand } from '../state/model/command.js';
-import type { Refusal } from '../state/model/refusal.js';
-import type { Applied, CommandResult, CommandOutcome } from '../state/model/result.js';
-import type { Opened } from '../state/state-machine.js';
-import { DelayedWrites, type PendingWrite } from './delayed-writes.js';
-import { reachWithdrawalLevel, withdrawalFor } from './expiring-withdrawal.js';
-import { markForReserve } from './maintenance/reserve-writes.js';
-import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from './member.js';
-import { LIMITS } from '../node/limits.js';
-import type { ProposalWaiter } from '../node/propose/proposals.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { assertOwnerRoom } from './owner-limits.js';
+import { InvariantError } from '../../common/assert.ts';
+import type { Clock } from '../lib/clock.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import type { Origin } from '../node/codec/logged-command.ts';
+import type { Action } from '../state/auth/authorize.ts';
+import { type Caller, NOBODY } from '../state/model/caller.ts';
+import { describeLateDenial, explained } from '../state/auth/denial.ts';
+import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.ts';
+import type { Command, GrantReleaseCommand, TxnCommand } from '../state/model/command.ts';
+import type { Refusal } from '../state/model/refusal.ts';
+import type { Applied, CommandResult, CommandOutcome } from '../state/model/result.ts';
+import type { Opened } from '../state/state-machine.ts';
+import { DelayedWrites, type PendingWrite } from './delayed-writes.ts';
+import { reachWithdrawalLevel, withdrawalFor } from './expiring-withdrawal.ts';
+import { markForReserve } from './maintenance/reserve-writes.ts';
+import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from './member.ts';
+import { LIMITS } from '../node/limits.ts';
+import type { ProposalWaiter } from '../node/propose/proposals.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { assertOwnerRoom } from './owner-limits.ts';
 
 export type Maybe<T> = T | Promise<T>;
 

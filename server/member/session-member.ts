@@ -2,24 +2,24 @@
  * Serves client sessions, which make writes exactly-once: a retried write gets the response of its first execution. The
  * error guarantees of member.ts apply.
  */
-import { assert } from '#common/assert.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import type { RequestMemory } from '../lib/request-memory.js';
-import { NOBODY } from '../state/model/caller.js';
-import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/model/command.js';
-import type { SessionWrite } from '../state/model/command-kinds.js';
-import { type Applied, isSessionOutcome, type SessionInfo } from '../state/model/result.js';
+import { assert } from '../../common/assert.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import type { RequestMemory } from '../lib/request-memory.ts';
+import { NOBODY } from '../state/model/caller.ts';
+import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/model/command.ts';
+import type { SessionWrite } from '../state/model/command-kinds.ts';
+import { type Applied, isSessionOutcome, type SessionInfo } from '../state/model/result.ts';
 import {
   CLIENT_NAME_LENGTH_MAX,
   SETTLED_WHEN_CLOSED,
   WINDOW_BYTES,
   WINDOW_REPLIES,
-} from '../state/session/session-limits.js';
-import { map } from './replies.js';
-import type { PendingWrite } from './delayed-writes.js';
-import type { AcquireReply } from './grant-member.js';
-import type { KvMember } from './kv-member.js';
-import { type LeaseGrantReply, type LeaseGrantRequest, type NodeLeaseMember, seconds } from './lease-member.js';
+} from '../state/session/session-limits.ts';
+import { map } from './replies.ts';
+import type { PendingWrite } from './delayed-writes.ts';
+import type { AcquireReply } from './grant-member.ts';
+import type { KvMember } from './kv-member.ts';
+import { type LeaseGrantReply, type LeaseGrantRequest, type NodeLeaseMember, seconds } from './lease-member.ts';
 import {
   type Consistency,
   type DeleteRangeReply,
@@ -29,17 +29,17 @@ import {
   type RangeReply,
   type RequestOptions,
   type TxnReply,
-} from './member.js';
-import { outcomeToError, type Maybe, type MemberDeps, Requests, unwrapResult } from './requests.js';
-import type { ClockReading } from '../node/quorum-clock.js';
-import type { Leadership } from '../node/status-notifier.js';
-import { outageGraceOf } from '../lib/outage-grace.js';
+} from './member.ts';
+import { outcomeToError, type Maybe, type MemberDeps, Requests, unwrapResult } from './requests.ts';
+import type { ClockReading } from '../node/quorum-clock.ts';
+import type { Leadership } from '../node/status-notifier.ts';
+import { outageGraceOf } from '../lib/outage-grace.ts';
 
 export { SETTLED_WHEN_CLOSED };
 export type { PendingWrite };
-export type { ClockReading } from '../node/quorum-clock.js';
-export type { Leadership } from '../node/status-notifier.js';
-export type { SessionWrite } from '../state/model/command-kinds.js';
+export type { ClockReading } from '../node/quorum-clock.ts';
+export type { Leadership } from '../node/status-notifier.ts';
+export type { SessionWrite } from '../state/model/command-kinds.ts';
 
 /** The stored result of a session write. A client that reuses a sequence number gets the earlier write's result. */
 export type WriteReply =

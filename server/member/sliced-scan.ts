@@ -1,8 +1,8 @@
 /** Scans all locks or leases in slices, and yields to the event loop after each slice. */
-import type { ByteString } from '../lib/bytes.js';
-import { type Clock, yieldToEventLoop } from '../lib/clock.js';
-import type { GrantView } from '../state/grant/grant-table.js';
-import { exclusiveEnd, isSingleKey, type KeyRange } from '../state/model/key-range.js';
+import type { ByteString } from '../lib/bytes.ts';
+import { type Clock, yieldToEventLoop } from '../lib/clock.ts';
+import type { GrantView } from '../state/grant/grant-table.ts';
+import { exclusiveEnd, isSingleKey, type KeyRange } from '../state/model/key-range.ts';
 
 export const SLICE_ITEMS = 2_000;
 

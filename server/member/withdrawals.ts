@@ -2,8 +2,8 @@
  * Decides which waiters of a crowded lock may stay until their deadlines. It reads only local state, and either decision is
  * safe, because the client waits for the result. See contributing/adr/0051-early-withdrawal.md.
  */
-import type { GrantView } from '../state/grant/grant-table.js';
-import { compareWaiters, type GrantEntry } from '../state/model/grant-entry.js';
+import type { GrantView } from '../state/grant/grant-table.ts';
+import { compareWaiters, type GrantEntry } from '../state/model/grant-entry.ts';
 
 /** A lock with more waiters than this is crowded. In a shorter queue, every waiter keeps its whole timeout. */
 const LONG_QUEUE = 8;
@@ -27,8 +27,11 @@ export interface Withdrawal {
 class Overload {
   joined = 0;
   withdrawn = 0;
+  readonly endsAt: number;
 
-  constructor(readonly endsAt: number) {}
+  constructor(endsAt: number) {
+    this.endsAt = endsAt;
+  }
 }
 
 export class Withdrawals {

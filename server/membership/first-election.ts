@@ -3,10 +3,10 @@
  * quorum is connected instead of waiting for the election timeout. Pre-vote keeps this from disrupting an existing
  * leader.
  */
-import type { Clock, Timer } from '../lib/clock.js';
-import type { Random } from '../lib/random.js';
-import { isConnected, type PeerTransport } from '../node/ports.js';
-import type { RaftNode } from '../node/raft-node.js';
+import type { Clock, Timer } from '../lib/clock.ts';
+import type { Random } from '../lib/random.ts';
+import { isConnected, type PeerTransport } from '../node/ports.ts';
+import type { RaftNode } from '../node/raft-node.ts';
 
 export interface FirstElectionDeps {
   readonly node: Pick<RaftNode, 'campaign' | 'core' | 'id' | 'leader'>;

@@ -2,9 +2,9 @@
  * Handles a new process's request to join the cluster. The request needs no authorization, because any caller that can
  * use the peer port could already impersonate a member.
  */
-import { shareAddress } from '../lib/endpoint-url.js';
-import { type Admin, AS_MEMBER } from '../member/member.js';
-import type { NamedPeer } from '../storage/data-dir/identity.js';
+import { shareAddress } from '../lib/endpoint-url.ts';
+import { type Admin, AS_MEMBER } from '../member/member.ts';
+import type { NamedPeer } from '../storage/data-dir/identity.ts';
 
 /**
  * Adds the requester under the unused `id`, replacing a former member with the same address or name. Rejects if the leader

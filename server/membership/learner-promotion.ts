@@ -1,8 +1,8 @@
 /** On the leader, promotes learners that were added as future voters as soon as they have caught up. */
-import type { Clock } from '../lib/clock.js';
-import { PeriodicTask } from '../member/periodic-task.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { type Admin, AS_MEMBER } from '../member/member.js';
+import type { Clock } from '../lib/clock.ts';
+import { PeriodicTask } from '../member/periodic-task.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { type Admin, AS_MEMBER } from '../member/member.ts';
 
 const POLL_MS = 200;
 /** A learner may be promoted when it is at most this many entries behind: one round trip closes that gap. */

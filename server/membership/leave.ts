@@ -2,14 +2,14 @@
  * Removes this member from the cluster when its StatefulSet scales down; otherwise it would still count toward the
  * quorum. A pod that is restarted, updated or scaled to zero stays a member.
  */
-import { parsePodName } from '../config/peer-service.js';
-import type { Clock } from '../lib/clock.js';
-import { memberName } from '../lib/member-name.js';
-import type { Logger } from '../lib/logger.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import { type Admin, AS_MEMBER } from '../member/member.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { ReadScale, Scale } from './stateful-set.js';
+import { parsePodName } from '../config/peer-service.ts';
+import type { Clock } from '../lib/clock.ts';
+import { memberName } from '../lib/member-name.ts';
+import type { Logger } from '../lib/logger.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import { type Admin, AS_MEMBER } from '../member/member.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import type { ReadScale, Scale } from './stateful-set.ts';
 
 export interface LeavingDeps {
   /** The pod's name, which is also the member's name. */

@@ -3,19 +3,19 @@
  * whose pods are outside the StatefulSet's replicas, as after a reinstallation with fewer pods. Such members could not
  * leave by themselves, and would count toward the quorum forever.
  */
-import type { ServerConfig } from '../config/config.js';
-import { parsePodName } from '../config/peer-service.js';
-import { parseEndpointUrl } from '../lib/endpoint-url.js';
-import { memberName } from '../lib/member-name.js';
-import { messageOf } from '../lib/quorate-error.js';
-import type { Check } from '../member/health.js';
-import { AS_MEMBER } from '../member/member.js';
-import { PeriodicTask } from '../member/periodic-task.js';
-import { isConnected, type PeerTransport } from '../node/ports.js';
-import type { MemberInfo } from '../state/model/result.js';
-import { isSurplus } from './leave.js';
-import type { LeavingDeps } from './leave.js';
-import type { Scale } from './stateful-set.js';
+import type { ServerConfig } from '../config/config.ts';
+import { parsePodName } from '../config/peer-service.ts';
+import { parseEndpointUrl } from '../lib/endpoint-url.ts';
+import { memberName } from '../lib/member-name.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import type { Check } from '../member/health.ts';
+import { AS_MEMBER } from '../member/member.ts';
+import { PeriodicTask } from '../member/periodic-task.ts';
+import { isConnected, type PeerTransport } from '../node/ports.ts';
+import type { MemberInfo } from '../state/model/result.ts';
+import { isSurplus } from './leave.ts';
+import type { LeavingDeps } from './leave.ts';
+import type { Scale } from './stateful-set.ts';
 
 export interface MissingMembersDeps extends Omit<LeavingDeps, 'name' | 'node'> {
   readonly config: Pick<ServerConfig, 'name' | 'initialAdvertisePeerUrls' | 'leavesOnScaleDown'>;

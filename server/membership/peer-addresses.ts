@@ -9,11 +9,11 @@
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import type { ServerConfig } from '../config/config.js';
-import type { Logger } from '../lib/logger.js';
-import type { AddressHint } from '../rpc/peer/address-hints.js';
-import { CacheFile } from '../storage/data-dir/cache-file.js';
-import { isServicePod } from './service-pods.js';
+import type { ServerConfig } from '../config/config.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { AddressHint } from '../rpc/peer/address-hints.ts';
+import { CacheFile } from '../storage/data-dir/cache-file.ts';
+import { isServicePod } from './service-pods.ts';
 
 const FILE_NAME = 'peer-addresses';
 /** One line per peer: its member ID, its IP address and its directory ID. IDs are hexadecimal. */

@@ -1,23 +1,23 @@
 /** Keeps the peer connections in step with the cluster membership, and detects this member's own removal. */
-import { memberIdOf } from '../config/cluster-ids.js';
-import type { InitialMember, ServerConfig } from '../config/config.js';
-import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import type { PeerStatsTable } from '../stats/peer-stats.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import { admit } from './join-request.js';
-import { type Admin, AS_MEMBER } from '../member/member.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { randomId } from '../rpc/admin/random-id.js';
-import type { AddressHints } from '../rpc/peer/address-hints.js';
-import { GrpcPeerTransport, type PeerUrls } from '../rpc/peer/peer-transport.js';
-import type { MemberInfo } from '../state/model/result.js';
-import type { StateMachine } from '../state/state-machine.js';
-import { encodeDescription } from '../storage/codec/description.js';
-import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
-import type { MemberStore } from '../storage/member-store.js';
-import type { MemberIdentity, NamedPeer, StoredIdentity } from '../storage/data-dir/identity.js';
-import type { Certificates } from '../tls/certificates.js';
+import { memberIdOf } from '../config/cluster-ids.ts';
+import type { InitialMember, ServerConfig } from '../config/config.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { PeerStatsTable } from '../stats/peer-stats.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import { admit } from './join-request.ts';
+import { type Admin, AS_MEMBER } from '../member/member.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { randomId } from '../rpc/admin/random-id.ts';
+import type { AddressHints } from '../rpc/peer/address-hints.ts';
+import { GrpcPeerTransport, type PeerUrls } from '../rpc/peer/peer-transport.ts';
+import type { MemberInfo } from '../state/model/result.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import { encodeDescription } from '../storage/codec/description.ts';
+import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.ts';
+import type { MemberStore } from '../storage/member-store.ts';
+import type { MemberIdentity, NamedPeer, StoredIdentity } from '../storage/data-dir/identity.ts';
+import type { Certificates } from '../tls/certificates.ts';
 
 export interface PeersDeps {
   readonly identity: MemberIdentity;

@@ -3,11 +3,11 @@
  * because a later pod with the same ordinal joins as a new member on the same volume. The old data is deleted once that
  * new member is a voter.
  */
-import type { ServerConfig } from '../config/config.js';
-import { leaveIfSurplus, type LeavingDeps } from './leave.js';
-import { isVoter } from '../raft/membership.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { deleteFormerData, setDataAside } from '../storage/data-dir/former-data.js';
+import type { ServerConfig } from '../config/config.ts';
+import { leaveIfSurplus, type LeavingDeps } from './leave.ts';
+import { isVoter } from '../raft/membership.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { deleteFormerData, setDataAside } from '../storage/data-dir/former-data.ts';
 
 export interface ScaleDownDeps extends Omit<LeavingDeps, 'name' | 'node'> {
   readonly config: Pick<ServerConfig, 'name' | 'dataDir' | 'joinsByItself' | 'leavesOnScaleDown'>;

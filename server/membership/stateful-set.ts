@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { get, type RequestOptions } from 'node:https';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { parsePodName } from '../config/peer-service.js';
+import { parsePodName } from '../config/peer-service.ts';
 
 /** The pods that a StatefulSet should have: `replicas` ordinals, starting at `firstNumber`. */
 export interface Scale {

@@ -1,5 +1,5 @@
 /** Caches for metric values that are slow to compute. */
-import { systemClock, waitAtMost } from '../lib/clock.js';
+import { systemClock, waitAtMost } from '../lib/clock.ts';
 
 /** A scrape waits at most this long for a refresh and then uses the old value, because a disk may hang. */
 const WAIT_MS_MAX = 500;

@@ -1,7 +1,7 @@
 /** Metrics for client calls: counts, status codes, latency and traffic. */
-import type { MethodStats, CallStats } from '../stats/call-stats.js';
-import type { Traffic } from '../stats/traffic.js';
-import type { MetricSet } from './metric-set.js';
+import type { MethodStats, CallStats } from '../stats/call-stats.ts';
+import type { Traffic } from '../stats/traffic.ts';
+import type { MetricSet } from './metric-set.ts';
 
 /** gRPC status names, indexed by code and spelled as in etcd's metrics. */
 const CODES = [

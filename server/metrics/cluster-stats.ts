@@ -2,14 +2,14 @@
  * Counts applied commands. Every member applies the same commands, so cluster-wide events are counted only on the
  * leader. A sum over all members then counts each event once.
  */
-import type { Clock } from '../lib/clock.js';
-import { Histogram, exponentialBounds } from '../stats/histogram.js';
-import type { NodeObserver } from '../node/node-deps.js';
-import { lossCause } from '../member/diagnosis/loss-cause.js';
-import type { Command, Stamp } from '../state/model/command.js';
-import type { Applied } from '../state/model/result.js';
-import { WINDOW_REPLIES } from '../state/session/session-limits.js';
-import type { GrantStats } from './grant-stats.js';
+import type { Clock } from '../lib/clock.ts';
+import { Histogram, exponentialBounds } from '../stats/histogram.ts';
+import type { NodeObserver } from '../node/node-deps.ts';
+import { lossCause } from '../member/diagnosis/loss-cause.ts';
+import type { Command, Stamp } from '../state/model/command.ts';
+import type { Applied } from '../state/model/result.ts';
+import { WINDOW_REPLIES } from '../state/session/session-limits.ts';
+import type { GrantStats } from './grant-stats.ts';
 
 /** etcd's threshold for a slow apply. */
 const SLOW_MS = 100;

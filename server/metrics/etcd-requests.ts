@@ -1,8 +1,8 @@
 /** Exports request latency under etcd's request type names, for both gRPC calls and requests on the session stream. */
-import { type MethodStats, type CallStats, ETCD_SECONDS } from '../stats/call-stats.js';
-import { Histogram } from '../stats/histogram.js';
-import { readMethodStats } from './member-metrics.js';
-import type { MetricSet } from './metric-set.js';
+import { type MethodStats, type CallStats, ETCD_SECONDS } from '../stats/call-stats.ts';
+import { Histogram } from '../stats/histogram.ts';
+import { readMethodStats } from './member-metrics.ts';
+import type { MetricSet } from './metric-set.ts';
 
 const TYPES: ReadonlyMap<string, string> = new Map([
   ['/etcdserverpb.KV/Range', 'Range'],

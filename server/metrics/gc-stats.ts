@@ -2,8 +2,8 @@
 import { constants, type PerformanceNodeEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import type { HeapAccount } from '../lib/heap-account.js';
-import { Histogram, exponentialBounds } from '../stats/histogram.js';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import { Histogram, exponentialBounds } from '../stats/histogram.ts';
 
 const KINDS: ReadonlyMap<unknown, string> = new Map([
   [constants.NODE_PERFORMANCE_GC_MINOR, 'minor'],

@@ -3,17 +3,17 @@
  * replicated one advances in steps of seconds. Every member measures, as any may become leader. The metrics do not
  * contain lock names. The last holders are kept for the web console.
  */
-import type { ByteString } from '../lib/bytes.js';
-import { type Clock, wallTimeOf } from '../lib/clock.js';
-import type { LossCause } from '../member/diagnosis/loss-cause.js';
-import { Histogram, exponentialBounds } from '../stats/histogram.js';
-import { groupOf, keepRare } from '../stats/lock-groups.js';
-import { type LockRecipe, recipeOfLock } from '../stats/lock-recipes.js';
-import { NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.js';
-import type { Command, LeaseExpireCommand } from '../state/model/command.js';
-import { type GrantEntry, isExpiring } from '../state/model/grant-entry.js';
-import type { StateWrite } from '../state/model/result.js';
-import type { StateMachine } from '../state/state-machine.js';
+import type { ByteString } from '../lib/bytes.ts';
+import { type Clock, wallTimeOf } from '../lib/clock.ts';
+import type { LossCause } from '../member/diagnosis/loss-cause.ts';
+import { Histogram, exponentialBounds } from '../stats/histogram.ts';
+import { groupOf, keepRare } from '../stats/lock-groups.ts';
+import { type LockRecipe, recipeOfLock } from '../stats/lock-recipes.ts';
+import { NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.ts';
+import type { Command, LeaseExpireCommand } from '../state/model/command.ts';
+import { type GrantEntry, isExpiring } from '../state/model/grant-entry.ts';
+import type { StateWrite } from '../state/model/result.ts';
+import type { StateMachine } from '../state/state-machine.ts';
 
 /** The `kind` label of the lock metrics. `election` includes feeds: a candidate or a standby may wait forever. */
 export type GrantKind = 'mutex' | 'rw_lock' | 'semaphore' | 'election';

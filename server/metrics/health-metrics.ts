@@ -1,6 +1,6 @@
 /** Metrics for the results of the /health and /readyz probes. */
-import type { Check, Health } from '../member/health.js';
-import type { MetricSet } from './metric-set.js';
+import type { Check, Health } from '../member/health.ts';
+import type { MetricSet } from './metric-set.ts';
 
 type Result = 'success' | 'error';
 

@@ -1,10 +1,10 @@
 /** Leadership, proposal and apply metrics, under etcd's names. */
-import type { CallStats, MethodStats } from '../stats/call-stats.js';
-import { etcdApiVersion } from '../member/etcd-version.js';
-import { alarmNames } from '../member/health.js';
-import { isLearner } from '../raft/membership.js';
-import type { MetricSet } from './metric-set.js';
-import type { Sources } from './sources.js';
+import type { CallStats, MethodStats } from '../stats/call-stats.ts';
+import { etcdApiVersion } from '../member/etcd-version.ts';
+import { alarmNames } from '../member/health.ts';
+import { isLearner } from '../raft/membership.ts';
+import type { MetricSet } from './metric-set.ts';
+import type { Sources } from './sources.ts';
 
 /** The gRPC methods and session requests that count as writes. */
 const WRITES = ['KV/Put', 'KV/DeleteRange', 'KV/Txn', 'Lease/LeaseGrant', 'Lease/LeaseRevoke'];

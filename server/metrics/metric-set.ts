@@ -3,7 +3,7 @@
  * number of scrapers see the same values. The registry rejects duplicate names and formats the text.
  */
 import { type Metric, Registry } from '@prometheus-io/client';
-import type { Histogram } from '../stats/histogram.js';
+import type { Histogram } from '../stats/histogram.ts';
 
 type Labels = Readonly<Record<string, string>>;
 /** One value for each combination of labels. */

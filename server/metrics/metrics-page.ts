@@ -1,24 +1,24 @@
 /** Serves /metrics on every HTTP port: process metrics from the start, and member metrics once the member exists. */
-import type { Advisory } from '../lib/advisory.js';
-import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import type { Health } from '../member/health.js';
-import type { NodeObserver } from '../node/node-deps.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { addCallMetrics } from './call-metrics.js';
-import { GcStats } from './gc-stats.js';
-import { ClusterStats } from './cluster-stats.js';
-import { GrantStats } from './grant-stats.js';
-import { addEtcdRequests } from './etcd-requests.js';
-import { measuredHealth } from './health-metrics.js';
-import { addHasLeader, addMemberMetrics } from './member-metrics.js';
-import { MetricSet } from './metric-set.js';
-import { addOwnMetrics } from './own-metrics.js';
-import { addPeerMetrics } from './peer-metrics.js';
-import { addProcessMetrics } from './process-metrics.js';
-import type { MemberSources, ProcessSources } from './sources.js';
-import { addStoreMetrics } from './store-metrics.js';
-import { addWorkMetrics } from './work-metrics.js';
+import type { Advisory } from '../lib/advisory.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { Health } from '../member/health.ts';
+import type { NodeObserver } from '../node/node-deps.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { addCallMetrics } from './call-metrics.ts';
+import { GcStats } from './gc-stats.ts';
+import { ClusterStats } from './cluster-stats.ts';
+import { GrantStats } from './grant-stats.ts';
+import { addEtcdRequests } from './etcd-requests.ts';
+import { measuredHealth } from './health-metrics.ts';
+import { addHasLeader, addMemberMetrics } from './member-metrics.ts';
+import { MetricSet } from './metric-set.ts';
+import { addOwnMetrics } from './own-metrics.ts';
+import { addPeerMetrics } from './peer-metrics.ts';
+import { addProcessMetrics } from './process-metrics.ts';
+import type { MemberSources, ProcessSources } from './sources.ts';
+import { addStoreMetrics } from './store-metrics.ts';
+import { addWorkMetrics } from './work-metrics.ts';
 
 export interface MetricsPageDeps extends ProcessSources {
   readonly certificates: CertificateExpiries;

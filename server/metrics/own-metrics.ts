@@ -2,10 +2,10 @@
  * Metrics that etcd lacks: locks, fencing and client sessions. Lock, key, lease and user names are never labels,
  * because their number is unbounded and they may be confidential. Only the leader reports cluster-wide values.
  */
-import { cachedBriefly } from './cached-value.js';
-import type { GrantLoad } from './grant-stats.js';
-import { byLabel, type MetricSet } from './metric-set.js';
-import type { Sources } from './sources.js';
+import { cachedBriefly } from './cached-value.ts';
+import type { GrantLoad } from './grant-stats.ts';
+import { byLabel, type MetricSet } from './metric-set.ts';
+import type { Sources } from './sources.ts';
 
 export function addOwnMetrics(metrics: MetricSet, sources: Sources): void {
   const { node, cluster, build, stats } = sources;

@@ -1,8 +1,8 @@
 /** Metrics for the connections to peers. A removed member's series disappear. */
-import { isConnected } from '../node/ports.js';
-import type { PeerStats, PeerStatsTable } from '../stats/peer-stats.js';
-import type { MetricSet } from './metric-set.js';
-import type { Sources } from './sources.js';
+import { isConnected } from '../node/ports.ts';
+import type { PeerStats, PeerStatsTable } from '../stats/peer-stats.ts';
+import type { MetricSet } from './metric-set.ts';
+import type { Sources } from './sources.ts';
 
 export function addPeerMetrics(metrics: MetricSet, sources: Sources): void {
   const { node, transport } = sources;

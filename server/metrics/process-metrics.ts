@@ -1,8 +1,8 @@
 /** Process metrics: CPU, memory, file descriptors and event loop delay. They exist before the member has started. */
 import { readdir, readFile } from 'node:fs/promises';
-import type { LoopDelays } from '../stats/loop-delays.js';
-import type { GcStats } from './gc-stats.js';
-import type { MetricSet } from './metric-set.js';
+import type { LoopDelays } from '../stats/loop-delays.ts';
+import type { GcStats } from './gc-stats.ts';
+import type { MetricSet } from './metric-set.ts';
 
 export function addProcessMetrics(
   metrics: MetricSet,

@@ -1,16 +1,16 @@
 /** The parts of a running member from which its metrics are read. */
-import type { HeapAccount } from '../lib/heap-account.js';
-import type { Clock } from '../lib/clock.js';
-import type { KvMember } from '../member/kv-member.js';
-import type { RevisionTimes } from '../member/maintenance/revision-times.js';
-import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
-import type { WorkMonitor } from '../member/work/work-monitor.js';
-import type { PeerTransport } from '../node/ports.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { Stats } from '../stats/stats.js';
-import type { MemberStore } from '../storage/member-store.js';
-import type { ClusterStats } from './cluster-stats.js';
-import type { GrantStats } from './grant-stats.js';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { KvMember } from '../member/kv-member.ts';
+import type { RevisionTimes } from '../member/maintenance/revision-times.ts';
+import type { SpaceAlarm } from '../member/maintenance/space-alarm.ts';
+import type { WorkMonitor } from '../member/work/work-monitor.ts';
+import type { PeerTransport } from '../node/ports.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import type { Stats } from '../stats/stats.ts';
+import type { MemberStore } from '../storage/member-store.ts';
+import type { ClusterStats } from './cluster-stats.ts';
+import type { GrantStats } from './grant-stats.ts';
 
 /** The sources that each attempt to start the member creates anew. */
 export interface MemberSources {

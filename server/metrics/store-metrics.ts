@@ -1,9 +1,9 @@
 /** Metrics for the disk, keys, watchers and leases. */
-import type { WatchLoad } from '../watch/watch-hub.js';
-import { cachedBriefly, CachedValue } from './cached-value.js';
-import { readMethodStats } from './member-metrics.js';
-import { byLabel, type MetricSet } from './metric-set.js';
-import type { Sources } from './sources.js';
+import type { WatchLoad } from '../watch/watch-hub.ts';
+import { cachedBriefly, CachedValue } from './cached-value.ts';
+import { readMethodStats } from './member-metrics.ts';
+import { byLabel, type MetricSet } from './metric-set.ts';
+import type { Sources } from './sources.ts';
 
 const DEFRAGMENT = '/etcdserverpb.Maintenance/Defragment';
 /** One page. etcd's database is never empty, so tools take a size of 0 for a member that has not opened it. */

@@ -2,11 +2,11 @@
  * Metrics of queues and of stuck work, which stay available while their clients are dead. They are
  * totals: names are not labels, because their number is unbounded and /metrics needs no login. Only the leader reports them.
  */
-import type { WorkReport } from '../member/work/work-monitor.js';
-import { PROBLEM_CODES, type Problem } from '../member/work/work-state.js';
-import { BRIEF_CACHE_MS, CachedValue } from './cached-value.js';
-import { byLabel, type MetricSet } from './metric-set.js';
-import type { Sources } from './sources.js';
+import type { WorkReport } from '../member/work/work-monitor.ts';
+import { PROBLEM_CODES, type Problem } from '../member/work/work-state.ts';
+import { BRIEF_CACHE_MS, CachedValue } from './cached-value.ts';
+import { byLabel, type MetricSet } from './metric-set.ts';
+import type { Sources } from './sources.ts';
 
 export function addWorkMetrics(metrics: MetricSet, { node, work }: Sources): void {
   const cached = new CachedValue(() => work.report(), BRIEF_CACHE_MS);

@@ -3,10 +3,10 @@
  * as a write, and under load the next append carries the index anyway. So the update waits briefly for an append and is
  * sent alone only if none comes. A follower on which a request awaits the commit gets the index without delay.
  */
-import type { Clock, Timer } from '../lib/clock.js';
-import type { Raft } from '../raft/raft.js';
-import type { LogIndex } from '../raft/types.js';
-import { LIMITS } from './limits.js';
+import type { Clock, Timer } from '../lib/clock.ts';
+import type { Raft } from '../raft/raft.ts';
+import type { LogIndex } from '../raft/types.ts';
+import { LIMITS } from './limits.ts';
 
 export interface CommitNotifierDeps {
   readonly raft: Pick<Raft, 'commitIndex' | 'hasCommitUpdates'>;

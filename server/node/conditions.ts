@@ -1,5 +1,5 @@
 /** Lets callers await conditions on the node's state. Code that changes the state calls `settle` to recheck them. */
-import type { Clock } from '../lib/clock.js';
+import type { Clock } from '../lib/clock.ts';
 
 interface Condition {
   readonly holds: () => boolean;

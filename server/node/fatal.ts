@@ -1,9 +1,9 @@
 /** An error that made the node stop itself. */
-import { InvariantError } from '#common/assert.js';
-import { HeapError } from '../lib/heap-account.js';
-import { NewerReleaseError } from '../lib/newer-release-error.js';
-import { LostEntriesError, OtherHistoryError } from '../raft/log.js';
-import { StorageCorruptionError } from '../storage/storage-errors.js';
+import { InvariantError } from '../../common/assert.ts';
+import { HeapError } from '../lib/heap-account.ts';
+import { NewerReleaseError } from '../lib/newer-release-error.ts';
+import { LostEntriesError, OtherHistoryError } from '../raft/log.ts';
+import { StorageCorruptionError } from '../storage/storage-errors.ts';
 
 export interface Fatal {
   /**

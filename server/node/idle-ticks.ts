@@ -1,9 +1,9 @@
 /** Decides how long an idle node may sleep. Every deadline that the node checks on ticks must be considered here. */
-import type { Raft } from '../raft/raft.js';
-import type { Leases } from './lease/leases.js';
-import { LIMITS } from './limits.js';
-import { type NodeOptions, tickMs } from './options.js';
-import type { ClusterTime } from './propose/cluster-time.js';
+import type { Raft } from '../raft/raft.ts';
+import type { Leases } from './lease/leases.ts';
+import { LIMITS } from './limits.ts';
+import { type NodeOptions, tickMs } from './options.ts';
+import type { ClusterTime } from './propose/cluster-time.ts';
 
 export interface Deadlines {
   readonly raft: Pick<Raft, 'role' | 'idleTicks'>;

@@ -1,7 +1,7 @@
 /** Transfers leadership to the most up-to-date voter, for example before the leader shuts down. */
-import type { Raft } from '../raft/raft.js';
-import type { NodeId } from '../raft/types.js';
-import type { NodeDeps } from './node-deps.js';
+import type { Raft } from '../raft/raft.ts';
+import type { NodeId } from '../raft/types.ts';
+import type { NodeDeps } from './node-deps.ts';
 
 export interface HandOverSteps {
   readonly transfer: (to: NodeId) => void;

@@ -1,9 +1,9 @@
 /** Decides when RaftNode's processing loop runs: on each Raft tick, and on demand between ticks. */
-import type { Clock, Timer } from '../lib/clock.js';
-import { soon } from '../lib/soon.js';
-import { LIMITS } from './limits.js';
-import type { SaveQueue } from './persist/save-queue.js';
-import type { PeerMessage } from './ports.js';
+import type { Clock, Timer } from '../lib/clock.ts';
+import { soon } from '../lib/soon.ts';
+import { LIMITS } from './limits.ts';
+import type { SaveQueue } from './persist/save-queue.ts';
+import type { PeerMessage } from './ports.ts';
 
 export interface Ticked {
   /** Called with the number of elapsed ticks, and with how late their timer fired. It may call `Ticker.stop`. */

@@ -1,14 +1,14 @@
 /** The dependencies of a RaftNode. The server passes real implementations; tests and the simulator pass their own. */
-import type { Clock } from '../lib/clock.js';
-import type { HeapAccount } from '../lib/heap-account.js';
-import type { Logger } from '../lib/logger.js';
-import type { Random } from '../lib/random.js';
-import type { Command, Stamp } from '../state/model/command.js';
-import type { Applied } from '../state/model/result.js';
-import type { StateMachine } from '../state/state-machine.js';
-import type { LoadedMember, MemberStore } from '../storage/member-store.js';
-import type { NodeOptions } from './options.js';
-import type { PeerTransport } from './ports.js';
+import type { Clock } from '../lib/clock.ts';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { Random } from '../lib/random.ts';
+import type { Command, Stamp } from '../state/model/command.ts';
+import type { Applied } from '../state/model/result.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import type { LoadedMember, MemberStore } from '../storage/member-store.ts';
+import type { NodeOptions } from './options.ts';
+import type { PeerTransport } from './ports.ts';
 
 export interface NodeDeps {
   readonly store: MemberStore;

@@ -1,10 +1,10 @@
 /** Settings of the node. Durations are in milliseconds. */
-import { assert } from '#common/assert.js';
-import { FEATURE_LEVEL, FLOOR_LEVEL } from '../lib/feature-level.js';
-import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.js';
-import type { NodeId } from '../raft/types.js';
-import { levelOf } from '../state/command-level.js';
-import type { Command } from '../state/model/command.js';
+import { assert } from '../../common/assert.ts';
+import { FEATURE_LEVEL, FLOOR_LEVEL } from '../lib/feature-level.ts';
+import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts';
+import type { NodeId } from '../raft/types.ts';
+import { levelOf } from '../state/command-level.ts';
+import type { Command } from '../state/model/command.ts';
 
 export interface NodeOptions {
   readonly heartbeatMs: number;

@@ -1,7 +1,7 @@
 /** The peer transport interface and its message types. The server implements the transport with gRPC. */
-import type { ErrorCode } from '../lib/quorate-error.js';
-import type { LogIndex, Message, NodeId, Term } from '../raft/types.js';
-import type { StateHash } from '../storage/state-hash.js';
+import type { ErrorCode } from '../lib/quorate-error.ts';
+import type { LogIndex, Message, NodeId, Term } from '../raft/types.ts';
+import type { StateHash } from '../storage/state-hash.ts';
 
 /**
  * Carries messages between members. Messages may be lost, duplicated and reordered. The transport has verified the

@@ -2,12 +2,12 @@
  * The time that a member sends to its clients. It runs on the monotonic clock, catches up with any peer that is ahead,
  * and follows the wall clocks only where a majority of them agree. It writes nothing to the log or the disk (adr/0042).
  */
-import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import type { Raft } from '../raft/raft.js';
-import type { NodeId } from '../raft/types.js';
-import type { NodeOptions } from './options.js';
-import { isConnected, type ClockRequest, type ClockResponse, type PeerMessage, type PeerTransport } from './ports.js';
+import type { Clock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { Raft } from '../raft/raft.ts';
+import type { NodeId } from '../raft/types.ts';
+import type { NodeOptions } from './options.ts';
+import { isConnected, type ClockRequest, type ClockResponse, type PeerMessage, type PeerTransport } from './ports.ts';
 
 export interface QuorumClockDeps {
   readonly raft: Pick<Raft, 'id' | 'conf'>;

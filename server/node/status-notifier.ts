@@ -2,11 +2,11 @@
  * Reports the node's status at the end of each loop iteration: logs leader changes, and notifies listeners of changes
  * in leadership. If enabled, it also checks the Raft core's invariants.
  */
-import type { Logger } from '../lib/logger.js';
-import { checkState, checkStep } from '../raft/invariants.js';
-import type { Raft, RaftStatus } from '../raft/raft.js';
-import type { NodeId, Term } from '../raft/types.js';
-import type { MemberInfo } from '../state/model/result.js';
+import type { Logger } from '../lib/logger.ts';
+import { checkState, checkStep } from '../raft/invariants.ts';
+import type { Raft, RaftStatus } from '../raft/raft.ts';
+import type { NodeId, Term } from '../raft/types.ts';
+import type { MemberInfo } from '../state/model/result.ts';
 
 /** The log message for a new leader. `quorate dev` detects by it that a member is ready. */
 export const LEADER_KNOWN = 'leader known';

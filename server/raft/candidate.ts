@@ -1,9 +1,9 @@
 /** Leader election: a pre-vote round that changes no terms, then the real vote (Raft §5.2, Thesis §9.6). */
-import { type Core, NO_NODE } from './core.js';
-import { tickEarlyElection } from './early-election.js';
-import { startLeading } from './leader.js';
-import { voteResult } from './quorum.js';
-import type { NodeId, VoteRequest, VoteResponse } from './types.js';
+import { type Core, NO_NODE } from './core.ts';
+import { tickEarlyElection } from './early-election.ts';
+import { startLeading } from './leader.ts';
+import { voteResult } from './quorum.ts';
+import type { NodeId, VoteRequest, VoteResponse } from './types.ts';
 
 /** Starts an election. A leadership transfer skips the pre-vote and the voters' check for a live leader. */
 export function campaign(core: Core, transfer = false): void {

@@ -1,6 +1,6 @@
 /** Settings of the Raft core. Time is measured in ticks, and the node decides how long a tick is. */
-import { assert } from '#common/assert.js';
-import type { NodeId } from './types.js';
+import { assert } from '../../common/assert.ts';
+import type { NodeId } from './types.ts';
 
 export interface RaftConfig {
   readonly id: NodeId;

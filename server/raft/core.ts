@@ -2,15 +2,15 @@
  * The Raft state of one member, with the role transitions and send operations that all roles share. leader.ts,
  * candidate.ts and follower.ts implement the roles, and raft.ts dispatches each input to one of them.
  */
-import { assert } from '#common/assert.js';
-import type { Random } from '../lib/random.js';
-import type { RaftConfig } from './config.js';
-import { RaftLog } from './log.js';
-import { Membership, isVoter, membersOf } from './membership.js';
-import type { Progress } from './progress.js';
-import { ReadRounds } from './read-index.js';
-import type { ReadState } from './ready.js';
-import type { ConfState, Entry, HardState, LogIndex, Message, NodeId, Role, SnapshotMeta, Term } from './types.js';
+import { assert } from '../../common/assert.ts';
+import type { Random } from '../lib/random.ts';
+import type { RaftConfig } from './config.ts';
+import { RaftLog } from './log.ts';
+import { Membership, isVoter, membersOf } from './membership.ts';
+import type { Progress } from './progress.ts';
+import { ReadRounds } from './read-index.ts';
+import type { ReadState } from './ready.ts';
+import type { ConfState, Entry, HardState, LogIndex, Message, NodeId, Role, SnapshotMeta, Term } from './types.ts';
 
 /** The persisted Raft state that a member starts from. The storage layer has already validated it. */
 export interface RaftInit {

@@ -2,8 +2,8 @@
  * Elects a leader without waiting for the election timeout, when the transport reports that the leader's process has
  * exited. The report may be wrong. It only starts pre-votes, which every member with a live leader refuses.
  */
-import { type Core, type EarlyElection, NO_NODE } from './core.js';
-import type { NodeId, VoteRequest } from './types.js';
+import { type Core, type EarlyElection, NO_NODE } from './core.ts';
+import type { NodeId, VoteRequest } from './types.ts';
 
 /** Ticks between the pre-votes of two voters. Members' ticks are out of phase, so one tick would not separate them. */
 const STAGGER_TICKS = 2;

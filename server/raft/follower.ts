@@ -1,9 +1,9 @@
 /** Handles the requests that any member can receive: votes, appends, heartbeats and snapshots. */
-import { assert } from '#common/assert.js';
-import { type Core, NO_NODE } from './core.js';
-import { yieldTo } from './early-election.js';
-import { OtherHistoryError } from './log.js';
-import type { AppendRequest, EntryId, Heartbeat, InstallSnapshot, LogIndex, VoteRequest } from './types.js';
+import { assert } from '../../common/assert.ts';
+import { type Core, NO_NODE } from './core.ts';
+import { yieldTo } from './early-election.ts';
+import { OtherHistoryError } from './log.ts';
+import type { AppendRequest, EntryId, Heartbeat, InstallSnapshot, LogIndex, VoteRequest } from './types.ts';
 
 /** Grants or refuses a vote. `message.term` equals this member's term; for a pre-vote it may be higher. */
 export function handleVoteRequest(core: Core, message: VoteRequest): void {

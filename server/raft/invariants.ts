@@ -2,8 +2,8 @@
  * Invariants of one member's Raft state: at any moment (checkState) and across a step (checkStep). Tests and the
  * simulator check them after every step, production only with `--check-invariants`. A violation stops the member.
  */
-import { assert } from '#common/assert.js';
-import type { Raft, RaftStatus } from './raft.js';
+import { assert } from '../../common/assert.ts';
+import type { Raft, RaftStatus } from './raft.ts';
 
 export function checkState(raft: Raft): RaftStatus {
   raft.assertPointers();

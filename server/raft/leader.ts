@@ -1,11 +1,11 @@
 /** The leader role: appending, replication, commit, read confirmation and leadership transfer. */
-import { assert } from '#common/assert.js';
-import { type Core, NO_NODE } from './core.js';
-import { entryBytes } from './log.js';
-import { isVoter, membersOf } from './membership.js';
-import { Progress } from './progress.js';
-import { isQuorum, quorumIndex } from './quorum.js';
-import type { AppendResponse, Entry, EntryId, EntryPayload, HeartbeatResponse, LogIndex, NodeId } from './types.js';
+import { assert } from '../../common/assert.ts';
+import { type Core, NO_NODE } from './core.ts';
+import { entryBytes } from './log.ts';
+import { isVoter, membersOf } from './membership.ts';
+import { Progress } from './progress.ts';
+import { isQuorum, quorumIndex } from './quorum.ts';
+import type { AppendResponse, Entry, EntryId, EntryPayload, HeartbeatResponse, LogIndex, NodeId } from './types.ts';
 
 const NO_DATA = new Uint8Array(0);
 

@@ -8,9 +8,9 @@
  * stable: durable on this member's own disk.  handed: passed to the node to be written, durable or not.
  * Only entries that are committed and stable are applied, so the state on disk never runs ahead of the log on disk.
  */
-import { assert, InvariantError } from '#common/assert.js';
-import { WireWriter } from '../lib/wire-writer.js';
-import type { Entry, EntryId, LogIndex, SnapshotMeta, Term } from './types.js';
+import { assert, InvariantError } from '../../common/assert.ts';
+import { WireWriter } from '../lib/wire-writer.ts';
+import type { Entry, EntryId, LogIndex, SnapshotMeta, Term } from './types.ts';
 
 /** The bytes added to each entry's data size when it is counted against Raft's size limits. */
 export const ENTRY_OVERHEAD_BYTES = 32;
@@ -40,11 +40,13 @@ export class OtherHistoryError extends InvariantError {}
 
 /** The leader's commit index shows that this member lost entries that it had acknowledged (disk fault or bug). */
 export class LostEntriesError extends InvariantError {
-  constructor(
-    readonly confirmed: LogIndex,
-    readonly last: LogIndex,
-  ) {
+  readonly confirmed: LogIndex;
+  readonly last: LogIndex;
+
+  constructor(confirmed: LogIndex, last: LogIndex) {
     super('commit beyond the log', { index: confirmed, last });
+    this.confirmed = confirmed;
+    this.last = last;
   }
 }
 

@@ -2,9 +2,9 @@
  * Tracks the Raft configuration. A configuration takes effect when its entry is appended, and is rolled back if that
  * entry is truncated (Thesis §4.1). So every configuration in the log is kept, after a committed base configuration.
  */
-import { assert } from '#common/assert.js';
-import { compareBigints } from '../lib/bytes.js';
-import type { ConfState, Entry, LogIndex, NodeId } from './types.js';
+import { assert } from '../../common/assert.ts';
+import { compareBigints } from '../lib/bytes.ts';
+import type { ConfState, Entry, LogIndex, NodeId } from './types.ts';
 
 interface ConfPoint {
   readonly index: LogIndex;

@@ -7,8 +7,8 @@
  *
  * Invariant: match < next. Invariant: match only rises, and everything up to it is durable on the peer.
  */
-import { assert } from '#common/assert.js';
-import type { LogIndex, NodeId } from './types.js';
+import { assert } from '../../common/assert.ts';
+import type { LogIndex, NodeId } from './types.ts';
 
 export type ProgressMode = 'probe' | 'replicate' | 'snapshot';
 

@@ -1,5 +1,5 @@
 /** Majority arithmetic: pure functions over member IDs. */
-import type { LogIndex, NodeId } from './types.js';
+import type { LogIndex, NodeId } from './types.ts';
 
 /** Returns the size of a majority of `voters`. Any two majorities share a member. */
 export function quorumSize(voters: number): number {

@@ -3,12 +3,12 @@
  * uses no disk, network or clock. This file handles terms and dispatches by role. ready.ts defines the contract with
  * the node, which drives the core.
  */
-import { assert, assertNever } from '#common/assert.js';
-import type { Random } from '../lib/random.js';
-import { campaign, countVote, handleVoteResponse, tickElection } from './candidate.js';
-import { type RaftConfig, assertConfig } from './config.js';
-import { Core, NO_NODE, type RaftInit } from './core.js';
-import { forgetLeader } from './early-election.js';
+import { assert, assertNever } from '../../common/assert.ts';
+import type { Random } from '../lib/random.ts';
+import { campaign, countVote, handleVoteResponse, tickElection } from './candidate.ts';
+import { type RaftConfig, assertConfig } from './config.ts';
+import { Core, NO_NODE, type RaftInit } from './core.ts';
+import { forgetLeader } from './early-election.ts';
 import {
   assertCommittedAgree,
   followLeader,
@@ -16,7 +16,7 @@ import {
   handleHeartbeat,
   handleInstallSnapshot,
   handleVoteRequest,
-} from './follower.js';
+} from './follower.ts';
 import {
   appendOwn,
   awaitCommit,
@@ -28,13 +28,13 @@ import {
   replicate,
   startTransfer,
   tickLeader,
-} from './leader.js';
-import { entryBytes } from './log.js';
-import { type ConfChange, changeConf } from './membership.js';
-import type { PeerStatus } from './progress.js';
-import { readToken } from './read-index.js';
-import type { Ready } from './ready.js';
-import type { ConfState, EntryId, HardState, LogIndex, Message, NodeId, Role, SnapshotMeta, Term } from './types.js';
+} from './leader.ts';
+import { entryBytes } from './log.ts';
+import { type ConfChange, changeConf } from './membership.ts';
+import type { PeerStatus } from './progress.ts';
+import { readToken } from './read-index.ts';
+import type { Ready } from './ready.ts';
+import type { ConfState, EntryId, HardState, LogIndex, Message, NodeId, Role, SnapshotMeta, Term } from './types.ts';
 
 export type ProposeResult =
   { readonly ok: true; readonly id: EntryId } | { readonly ok: false; readonly reason: ProposeRefusal };

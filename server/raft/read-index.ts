@@ -3,8 +3,8 @@
  * leadership with a heartbeat quorum. Round numbers are never reused, so a response to an older round cannot confirm a
  * newer one. A response to a newer round confirms all older rounds, because its heartbeat was sent later.
  */
-import { isQuorum } from './quorum.js';
-import type { LogIndex, NodeId } from './types.js';
+import { isQuorum } from './quorum.ts';
+import type { LogIndex, NodeId } from './types.ts';
 
 /** The product of these periods is 2^53, because members of every release reject a token that is not a safe integer. */
 const TOKEN_PERIOD = { reads: 2 ** 32, boots: 2 ** 21 } as const;

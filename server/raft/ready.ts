@@ -12,7 +12,7 @@
  * counts itself toward a quorum only in step 3. `afterSave` holds the messages that depend on durable state: votes,
  * accepted appends, and a candidate's vote requests, which advertise the length of its log.
  */
-import type { Entry, HardState, LogIndex, Message, SnapshotMeta } from './types.js';
+import type { Entry, HardState, LogIndex, Message, SnapshotMeta } from './types.ts';
 
 export interface Ready {
   readonly saveId: number;

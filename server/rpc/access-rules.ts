@@ -2,18 +2,18 @@
  * The access rules of the unary client RPCs. The compiler requires one for each unary method of a listed service. Streaming
  * methods authorize their own calls. Key permissions are checked after decoding.
  */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { methodPath } from './call/registry.js';
-import type { AccessRule } from './call/unary-calls.js';
+import { AuthDefinition } from '../../proto/gen/etcd/auth.ts';
+import { ClusterDefinition } from '../../proto/gen/etcd/cluster.ts';
+import { ElectionDefinition } from '../../proto/gen/etcd/election.ts';
+import { KVDefinition } from '../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../proto/gen/etcd/lock.ts';
+import { MaintenanceDefinition } from '../../proto/gen/etcd/maintenance.ts';
+import { CoordinationDefinition } from '../../proto/gen/quorate/v1/coordination.ts';
+import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.ts';
+import { KeyspaceDefinition } from '../../proto/gen/quorate/v1/keyspace.ts';
+import { methodPath } from './call/registry.ts';
+import type { AccessRule } from './call/unary-calls.ts';
 
 type Methods = Readonly<Record<string, { readonly name: string }>>;
 type Rules<M> = {

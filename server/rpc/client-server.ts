@@ -3,36 +3,36 @@
  * can use. Requests that are not gRPC go to the HTTP handler, on the same port.
  */
 import type { Socket } from 'node:net';
-import { HealthDefinition } from '@quorate/proto/grpc/health.js';
-import { systemClock, waitAtMost } from '../lib/clock.js';
-import type { EndpointUrl } from '../lib/endpoint-url.js';
-import type { Traffic } from '../stats/traffic.js';
-import type { Certificates } from '../tls/certificates.js';
+import { HealthDefinition } from '../../proto/gen/grpc/health.ts';
+import { systemClock, waitAtMost } from '../lib/clock.ts';
+import type { EndpointUrl } from '../lib/endpoint-url.ts';
+import type { Traffic } from '../stats/traffic.ts';
+import type { Certificates } from '../tls/certificates.ts';
 import {
   type ClientServices,
   type ClientServicesOptions,
   receiveOverheadBytes,
   registerClientServices,
   servedServices,
-} from './client-services.js';
-import type { StreamListener } from './grpc-js/stream-hook.js';
-import { RequestLimiter } from './call/request-limiter.js';
+} from './client-services.ts';
+import type { StreamListener } from './grpc-js/stream-hook.ts';
+import { RequestLimiter } from './call/request-limiter.ts';
 import {
   createGrpcServer,
   type GrpcServer,
   type GrpcServerKind,
   type GrpcServerOptions,
   streamsPerConnectionMax,
-} from './grpc/connections.js';
-import { Health } from './admin/health-service.js';
-import { Listeners } from './listener/listeners.js';
-import { type InProcessTransport, InProcessServer } from './call/in-process.js';
-import { ReadThrottle } from './call/read-throttle.js';
-import type { SessionSource } from './session/session-port.js';
-import { MethodRegistry } from './call/registry.js';
-import { gateMethods, gateReadiness, type StartGate } from './call/start-gate.js';
-import type { ClientPresence } from '../lib/client-presence.js';
-import { trackInProcess } from './call/track-clients.js';
+} from './grpc/connections.ts';
+import { Health } from './admin/health-service.ts';
+import { Listeners } from './listener/listeners.ts';
+import { type InProcessTransport, InProcessServer } from './call/in-process.ts';
+import { ReadThrottle } from './call/read-throttle.ts';
+import type { SessionSource } from './session/session-port.ts';
+import { MethodRegistry } from './call/registry.ts';
+import { gateMethods, gateReadiness, type StartGate } from './call/start-gate.ts';
+import type { ClientPresence } from '../lib/client-presence.ts';
+import { trackInProcess } from './call/track-clients.ts';
 
 /** Serves the requests on the client port that are plain HTTP and not gRPC. */
 export interface PlainHttp {
@@ -105,7 +105,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   const names = servedServices.map(({ fullName }) => fullName);
   if (gate !== undefined) gateMethods(methods, gate, clock);
   const health = new Health(methods, gate === undefined ? member : gateReadiness(member, gate), names, limiter.heap);
-  const reflection = options.enableReflection ? await import('./admin/reflection.js') : undefined;
+  const reflection = options.enableReflection ? await import('./admin/reflection.ts') : undefined;
 
   const internal = new InProcessServer(clock, methods);
   const inProcess = trackInProcess(options.clients, internal);

@@ -2,9 +2,9 @@
 import { createPublicKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSigner, createVerifier } from 'fast-jwt';
-import type { JwtOptions } from '../config/auth-token.js';
-import { messageOf, QuorateError } from '../lib/quorate-error.js';
-import type { TokenScheme } from '../member/auth/tokens.js';
+import type { JwtOptions } from '../config/auth-token.ts';
+import { messageOf, QuorateError } from '../lib/quorate-error.ts';
+import type { TokenScheme } from '../member/auth/tokens.ts';
 
 /** Loads the keys; as in etcd, a private key suffices. Rejects with an Error that names the file and the reason. */
 export async function jwtTokens({ algorithm, publicKey, privateKey, ttlMs }: JwtOptions): Promise<TokenScheme> {

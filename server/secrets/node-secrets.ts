@@ -2,9 +2,9 @@
 import { createHmac, randomBytes, scrypt, type ScryptOptions, timingSafeEqual } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
-import { isBcrypt } from '../lib/bcrypt-hash.js';
-import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
-import type { Secrets } from '../member/auth/secrets.js';
+import { isBcrypt } from '../lib/bcrypt-hash.ts';
+import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.ts';
+import type { Secrets } from '../member/auth/secrets.ts';
 
 /** scrypt parameters: about 60 ms and 32 MiB per password. Each hash stores them, so they can be raised later. */
 const COST = { log2: 15, blockSize: 8, parallelization: 1 } as const;

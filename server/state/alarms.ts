@@ -2,16 +2,16 @@
  * Cluster alarms (NOSPACE, CORRUPT). While one is raised, every member rejects the requests that it covers. A member
  * that runs out of space raises and clears its own alarm. An operator may raise and clear the alarms of any member.
  */
-import { compareBigints } from '../lib/bytes.js';
-import { memberName } from '../lib/member-name.js';
-import type { Action } from './auth/authorize.js';
-import { commandFacts } from './model/command-kinds.js';
-import type { Alarm, AlarmType, ChangeAlarmCommand, ReserveState, TxnOp } from './model/command.js';
-import { isReadOnlyTxn } from './read-only-txn.js';
-import { type Refusal, refuse } from './model/refusal.js';
-import type { StateWrite } from './model/result.js';
-import { checkReserve, reserveUseOf } from './reserve.js';
-import { isPlainOp, lookUpOpKind } from './txn/op-kinds.js';
+import { compareBigints } from '../lib/bytes.ts';
+import { memberName } from '../lib/member-name.ts';
+import type { Action } from './auth/authorize.ts';
+import { commandFacts } from './model/command-kinds.ts';
+import type { Alarm, AlarmType, ChangeAlarmCommand, ReserveState, TxnOp } from './model/command.ts';
+import { isReadOnlyTxn } from './read-only-txn.ts';
+import { type Refusal, refuse } from './model/refusal.ts';
+import type { StateWrite } from './model/result.ts';
+import { checkReserve, reserveUseOf } from './reserve.ts';
+import { isPlainOp, lookUpOpKind } from './txn/op-kinds.ts';
 
 /** Maximum number of raised alarms. As in etcd, an operator may raise alarms for member IDs that do not exist. */
 export const ALARMS_MAX = 1_000;

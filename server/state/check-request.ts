@@ -2,14 +2,14 @@
  * Stateless validation of requests, in the order in which etcd reports errors. A member validates before it proposes.
  * Apply validates again, because every member applies a log entry regardless of which member proposed it.
  */
-import type { CompactCommand, Compare, CompareResult, TxnCommand, TxnOp } from './model/command.js';
-import { type Refusal, refuse } from './model/refusal.js';
-import { duplicateKey } from './txn/duplicate-key.js';
-import { checkRevision } from './txn/etcd-ops.js';
-import { checkKey } from './txn/op-kind.js';
-import { isPlainOp, lookUpOpKind } from './txn/op-kinds.js';
+import type { CompactCommand, Compare, CompareResult, TxnCommand, TxnOp } from './model/command.ts';
+import { type Refusal, refuse } from './model/refusal.ts';
+import { duplicateKey } from './txn/duplicate-key.ts';
+import { checkRevision } from './txn/etcd-ops.ts';
+import { checkKey } from './txn/op-kind.ts';
+import { isPlainOp, lookUpOpKind } from './txn/op-kinds.ts';
 
-export { checkDeleteRange, checkPut, checkRange } from './txn/etcd-ops.js';
+export { checkDeleteRange, checkPut, checkRange } from './txn/etcd-ops.ts';
 
 /**
  * The maximum length of each list of a transaction (compares, success, failure), enforced when it is applied. A nested

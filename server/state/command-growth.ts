@@ -1,6 +1,6 @@
 /** Estimates by how much a command can grow the heap, before it is appended to the log. */
-import { storedGroupId } from '#common/recipes/queue-groups.js';
-import { DELETING_KEY_BYTES, type HeapUse } from '../lib/memory-budget.js';
+import { storedGroupId } from '../../common/recipes/queue-groups.ts';
+import { DELETING_KEY_BYTES, type HeapUse } from '../lib/memory-budget.ts';
 import {
   grantBytes,
   KEY_BYTES,
@@ -10,9 +10,9 @@ import {
   LIVE_KEY_BYTES,
   SESSION_BYTES,
   stringBytes,
-} from './heap-bytes.js';
-import type { AuthChange, Command, PlainOp, TxnOp } from './model/command.js';
-import type { StateMachine } from './state-machine.js';
+} from './heap-bytes.ts';
+import type { AuthChange, Command, PlainOp, TxnOp } from './model/command.ts';
+import type { StateMachine } from './state-machine.ts';
 
 export interface Growth {
   readonly use: HeapUse;

@@ -2,13 +2,13 @@
  * Determines the feature level (like etcd's cluster version) that the cluster must reach before a command is logged.
  * Levels up to the floor matter in forwarded proposals: a leader of 0.11.0 raises the cluster to level 10 by them.
  */
-import { NAMES_PER_SMALL_ENTRY_MAX } from './grant/grant-limits.js';
-import { commandFacts, EXPIRING_LOCK_LEVEL, WITHDRAWAL_LEVEL } from './model/command-kinds.js';
-import type { Command, TxnOp } from './model/command.js';
-import type { NewRequest } from './model/grant-entry.js';
-import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
-import { lookUpOpKind } from './txn/op-kinds.js';
-import { GROUP_LEVEL, RERUN_LEVEL } from './txn/queue-writer.js';
+import { NAMES_PER_SMALL_ENTRY_MAX } from './grant/grant-limits.ts';
+import { commandFacts, EXPIRING_LOCK_LEVEL, WITHDRAWAL_LEVEL } from './model/command-kinds.ts';
+import type { Command, TxnOp } from './model/command.ts';
+import type { NewRequest } from './model/grant-entry.ts';
+import { RESERVE_LEVEL, reserveUseOf } from './reserve.ts';
+import { lookUpOpKind } from './txn/op-kinds.ts';
+import { GROUP_LEVEL, RERUN_LEVEL } from './txn/queue-writer.ts';
 
 const SECURE_PEERS_LEVEL = 3;
 const COUNT_COMPARE_LEVEL = 5;

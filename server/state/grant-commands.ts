@@ -4,16 +4,16 @@ import type {
   GrantCommand,
   GrantExtendCommand,
   GrantReleaseOwnedCommand,
-} from './model/command.js';
-import { unknownKind } from './check-request.js';
-import type { Store } from './mvcc/store.js';
-import { type Refusal, refuse } from './model/refusal.js';
-import { type GrantEntry, isExpiring, isHeld } from './model/grant-entry.js';
-import type { CommandResult, Effects } from './model/result.js';
-import { checkOwned } from './grant/check-acquire.js';
-import { type GrantChanges, type GrantTable, NO_GRANT_CHANGES } from './grant/grant-table.js';
-import { limitAtLevel, type Owner } from '../lib/owners.js';
-import { GRANT_NAMES_MAX } from './grant/grant-limits.js';
+} from './model/command.ts';
+import { unknownKind } from './check-request.ts';
+import type { Store } from './mvcc/store.ts';
+import { type Refusal, refuse } from './model/refusal.ts';
+import { type GrantEntry, isExpiring, isHeld } from './model/grant-entry.ts';
+import type { CommandResult, Effects } from './model/result.ts';
+import { checkOwned } from './grant/check-acquire.ts';
+import { type GrantChanges, type GrantTable, NO_GRANT_CHANGES } from './grant/grant-table.ts';
+import { limitAtLevel, type Owner } from '../lib/owners.ts';
+import { GRANT_NAMES_MAX } from './grant/grant-limits.ts';
 
 /** `account` is the user or client that has sent the command. */
 export function applyGrant(store: Store, command: GrantCommand, timeMs: number, account: Owner): Effects | Refusal {

@@ -2,8 +2,8 @@
  * Estimates the heap that each part of the state takes. The estimates depend only on the data, so they are equal on all
  * members, and before and after a restart. test/server/state/heap-bytes.slow.test.ts compares them with measurements.
  */
-import type { RoleRecord, UserRecord } from './model/auth-records.js';
-import type { GrantEntry } from './model/grant-entry.js';
+import type { RoleRecord, UserRecord } from './model/auth-records.ts';
+import type { GrantEntry } from './model/grant-entry.ts';
 
 /** A key's index entry and newest version, without its name and value. A deleted key takes this until it is compacted. */
 export const KEY_BYTES = 195;

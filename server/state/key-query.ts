@@ -1,6 +1,6 @@
 /** Returns a linearizable range query for a single key, with all options at their defaults. */
-import type { ByteString } from '../lib/bytes.js';
-import type { RangeQuery } from './model/command.js';
+import type { ByteString } from '../lib/bytes.ts';
+import type { RangeQuery } from './model/command.ts';
 
 export function keyQuery(key: ByteString): RangeQuery {
   return {

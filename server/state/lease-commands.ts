@@ -10,13 +10,13 @@ import type {
   LeaseGrantCommand,
   LeaseGranted,
   LeaseRevokeCommand,
-} from './model/command.js';
-import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
-import type { Store } from './mvcc/store.js';
-import { type Refusal, refuse } from './model/refusal.js';
-import type { Effects, Event, LeaseInfo, StateWrite } from './model/result.js';
-import type { Owner } from '../lib/owners.js';
-import { outageGraceOf } from '../lib/outage-grace.js';
+} from './model/command.ts';
+import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.ts';
+import type { Store } from './mvcc/store.ts';
+import { type Refusal, refuse } from './model/refusal.ts';
+import type { Effects, Event, LeaseInfo, StateWrite } from './model/result.ts';
+import type { Owner } from '../lib/owners.ts';
+import { outageGraceOf } from '../lib/outage-grace.ts';
 
 /** etcd's maximum TTL, 9,000,000,000 seconds. */
 export const LEASE_TTL_MS_MAX = 9_000_000_000_000;

@@ -1,8 +1,8 @@
 /** The replicated list of cluster members, with their names and URLs. */
-import { assert } from '#common/assert.js';
-import { compareBigints } from '../lib/bytes.js';
-import type { ChangeMemberCommand, PublishMemberCommand } from './model/command.js';
-import type { MemberInfo, MemberRecord } from './model/result.js';
+import { assert } from '../../common/assert.ts';
+import { compareBigints } from '../lib/bytes.ts';
+import type { ChangeMemberCommand, PublishMemberCommand } from './model/command.ts';
+import type { MemberInfo, MemberRecord } from './model/result.ts';
 
 export class MemberTable {
   #sorted: readonly MemberInfo[];

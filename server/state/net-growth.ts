@@ -1,11 +1,11 @@
 /** Estimates the growth of the heap by a write that also frees memory, such as one that moves a job or drains an outbox. */
-import { growthOf, growthOfOp } from './command-growth.js';
-import { LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES, LIVE_KEY_BYTES, OLD_VERSION_BYTES, stringBytes } from './heap-bytes.js';
-import type { Command, TxnOp } from './model/command.js';
-import { exclusiveEnd, isSingleKey, type KeyRange, singleKeyRange } from './model/key-range.js';
-import type { KeyValue } from './model/result.js';
-import type { StateMachine } from './state-machine.js';
-import { slotKeys } from './txn/queue.js';
+import { growthOf, growthOfOp } from './command-growth.ts';
+import { LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES, LIVE_KEY_BYTES, OLD_VERSION_BYTES, stringBytes } from './heap-bytes.ts';
+import type { Command, TxnOp } from './model/command.ts';
+import { exclusiveEnd, isSingleKey, type KeyRange, singleKeyRange } from './model/key-range.ts';
+import type { KeyValue } from './model/result.ts';
+import type { StateMachine } from './state-machine.ts';
+import { slotKeys } from './txn/queue.ts';
 
 /** Of a deleted range, only this many keys count as freed, which bounds the work for one command. */
 const COUNTED_KEYS_MAX = 256;

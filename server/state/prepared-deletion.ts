@@ -3,17 +3,17 @@
  * to a lease, and allocates their watch events and disk writes. Doing all that in one event loop iteration would delay
  * heartbeats. The store is only read, and the command has the same effect with and without preparation.
  */
-import { type ByteString, compareByteStrings } from '../lib/bytes.js';
-import { checkTxn } from './check-request.js';
-import type { Command, TxnOp } from './model/command.js';
-import { leasesEndedBy } from './lease-commands.js';
-import type { DeleteCause } from './model/result.js';
-import { exclusiveEnd, isSingleKey, type KeyRange } from './model/key-range.js';
-import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './mvcc/revision-writer.js';
-import { SlicedSort } from './mvcc/sliced-sort.js';
-import type { Store } from './mvcc/store.js';
-import { decidePath, plainOpsOf } from './txn/txn.js';
-import { WriteSize } from './mvcc/write-size.js';
+import { type ByteString, compareByteStrings } from '../lib/bytes.ts';
+import { checkTxn } from './check-request.ts';
+import type { Command, TxnOp } from './model/command.ts';
+import { leasesEndedBy } from './lease-commands.ts';
+import type { DeleteCause } from './model/result.ts';
+import { exclusiveEnd, isSingleKey, type KeyRange } from './model/key-range.ts';
+import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './mvcc/revision-writer.ts';
+import { SlicedSort } from './mvcc/sliced-sort.ts';
+import type { Store } from './mvcc/store.ts';
+import { decidePath, plainOpsOf } from './txn/txn.ts';
+import { WriteSize } from './mvcc/write-size.ts';
 
 /** Incremental work: the generator yields whenever it has visited its budget of keys. */
 type Slices = Generator<void, void>;

@@ -1,5 +1,5 @@
 /** Decides which transactions bypass the Raft log. As in etcd, one that nests another transaction never does. */
-import type { TxnCommand } from './model/command.js';
+import type { TxnCommand } from './model/command.ts';
 
 /** Whether both branches contain only ranges. A transaction without operations is read-only too. */
 export function isReadOnlyTxn(txn: TxnCommand): boolean {

@@ -2,9 +2,9 @@
  * The reserve: the space that consumers and other recipes may still use during a NOSPACE alarm, so that a full store
  * drains (adr/0036). Apply enforces its limits, so they must be equal in all releases.
  */
-import type { PlainOp, ReserveState, ReserveUse, TxnOp } from './model/command.js';
-import { type Refusal, refuse } from './model/refusal.js';
-import { lookUpOpKind } from './txn/op-kinds.js';
+import type { PlainOp, ReserveState, ReserveUse, TxnOp } from './model/command.ts';
+import { type Refusal, refuse } from './model/refusal.ts';
+import { lookUpOpKind } from './txn/op-kinds.ts';
 
 /** The feature level from which a write can use the reserve. */
 export const RESERVE_LEVEL = 6;

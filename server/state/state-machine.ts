@@ -3,15 +3,15 @@
  * store. It must be deterministic, so it never reads a clock, draws a random number or waits. An invalid command yields
  * a refusal, never an exception.
  */
-import { assert } from '#common/assert.js';
-import { type ByteString, compareBigints } from '../lib/bytes.js';
-import { memberName } from '../lib/member-name.js';
-import { AlarmTable, type AlarmView } from './alarms.js';
-import { type Action, authorize } from './auth/authorize.js';
-import { AuthTable, type AuthView } from './auth/auth-table.js';
-import { type Caller, MEMBER, NOBODY } from './model/caller.js';
-import { checkCompact, checkDeleteRange, checkPut, checkRange, checkTxn } from './check-request.js';
-import { isSessionWrite } from './model/command-kinds.js';
+import { assert } from '../../common/assert.ts';
+import { type ByteString, compareBigints } from '../lib/bytes.ts';
+import { memberName } from '../lib/member-name.ts';
+import { AlarmTable, type AlarmView } from './alarms.ts';
+import { type Action, authorize } from './auth/authorize.ts';
+import { AuthTable, type AuthView } from './auth/auth-table.ts';
+import { type Caller, MEMBER, NOBODY } from './model/caller.ts';
+import { checkCompact, checkDeleteRange, checkPut, checkRange, checkTxn } from './check-request.ts';
+import { isSessionWrite } from './model/command-kinds.ts';
 import type {
   ChangeAlarmCommand,
   ChangeAuthCommand,
@@ -26,30 +26,30 @@ import type {
   SessionOpenCommand,
   Stamp,
   TxnCommand,
-} from './model/command.js';
-import { applyGrant } from './grant-commands.js';
-import type { GrantView } from './grant/grant-table.js';
-import { checkpointLeases, expireLeases, grantLease, revokeLease } from './lease-commands.js';
-import type { LeaseView } from './lease/lease-table.js';
-import { MemberTable } from './members.js';
-import { Compaction, type CompactionSlice } from './mvcc/compaction.js';
-import { HashCursor } from './mvcc/hash-cursor.js';
-import { HistoryProfile } from './mvcc/history-profile.js';
-import { type KeyIndex, keyIndexOf } from './mvcc/key-index.js';
-import type { Pin } from './mvcc/pins.js';
-import { WriteSize } from './mvcc/write-size.js';
-import { PreparedDeletion } from './prepared-deletion.js';
-import { chunkEnd } from './mvcc/range-chunk.js';
-import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
-import { afterAllOf } from './mvcc/revision.js';
-import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
-import { Store } from './mvcc/store.js';
-import type { Size } from './mvcc/store-size.js';
-import { validatePut } from './txn/etcd-ops.js';
-import { releasedBy } from './txn/release.js';
-import { comparedKeys, decidePath, executePath, plainOpsOf, rangedKeys, validatePath } from './txn/txn.js';
-import { isReadOnlyTxn } from './read-only-txn.js';
-import { type Refusal, refuse } from './model/refusal.js';
+} from './model/command.ts';
+import { applyGrant } from './grant-commands.ts';
+import type { GrantView } from './grant/grant-table.ts';
+import { checkpointLeases, expireLeases, grantLease, revokeLease } from './lease-commands.ts';
+import type { LeaseView } from './lease/lease-table.ts';
+import { MemberTable } from './members.ts';
+import { Compaction, type CompactionSlice } from './mvcc/compaction.ts';
+import { HashCursor } from './mvcc/hash-cursor.ts';
+import { HistoryProfile } from './mvcc/history-profile.ts';
+import { type KeyIndex, keyIndexOf } from './mvcc/key-index.ts';
+import type { Pin } from './mvcc/pins.ts';
+import { WriteSize } from './mvcc/write-size.ts';
+import { PreparedDeletion } from './prepared-deletion.ts';
+import { chunkEnd } from './mvcc/range-chunk.ts';
+import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.ts';
+import { afterAllOf } from './mvcc/revision.ts';
+import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.ts';
+import { Store } from './mvcc/store.ts';
+import type { Size } from './mvcc/store-size.ts';
+import { validatePut } from './txn/etcd-ops.ts';
+import { releasedBy } from './txn/release.ts';
+import { comparedKeys, decidePath, executePath, plainOpsOf, rangedKeys, validatePath } from './txn/txn.ts';
+import { isReadOnlyTxn } from './read-only-txn.ts';
+import { type Refusal, refuse } from './model/refusal.ts';
 import {
   type Applied,
   type CommandResult,
@@ -60,12 +60,12 @@ import {
   type Revision,
   type StateWrite,
   type KeyValue,
-} from './model/result.js';
-import { REQUEST_WRITES_MAX } from './model/write-limits.js';
-import { writtenBytesOf } from './reserve.js';
-import { FREED_ON_CLOSE_LEVEL, SESSIONS_MAX } from './session/session-limits.js';
-import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.js';
-import { limitAtLevel } from '../lib/owners.js';
+} from './model/result.ts';
+import { REQUEST_WRITES_MAX } from './model/write-limits.ts';
+import { writtenBytesOf } from './reserve.ts';
+import { FREED_ON_CLOSE_LEVEL, SESSIONS_MAX } from './session/session-limits.ts';
+import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.ts';
+import { limitAtLevel } from '../lib/owners.ts';
 
 export interface StateDeps {
   readonly store: Store;

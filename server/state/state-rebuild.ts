@@ -1,18 +1,18 @@
 /** Rebuilds a state machine from its stored records, slice by slice, at startup or after a snapshot is installed. */
-import { assert } from '#common/assert.js';
-import type { ByteString } from '../lib/bytes.js';
-import { AlarmTable } from './alarms.js';
-import type { AuthRecord } from './model/auth-records.js';
-import { AuthTable } from './auth/auth-table.js';
-import type { Alarm } from './model/command.js';
-import { isAttached } from './model/grant-entry.js';
-import type { GrantRecord } from './grant/grant-table.js';
-import { isVisibleAt, type RevisionRecord } from './mvcc/revision.js';
-import { tombstone } from './mvcc/revision-writer.js';
-import { Store, type StorePoint } from './mvcc/store.js';
-import type { KeyValue, LeaseInfo, MemberRecord, Revision } from './model/result.js';
-import { type SessionRecord, SessionTable } from './session/session-table.js';
-import { StateMachine } from './state-machine.js';
+import { assert } from '../../common/assert.ts';
+import type { ByteString } from '../lib/bytes.ts';
+import { AlarmTable } from './alarms.ts';
+import type { AuthRecord } from './model/auth-records.ts';
+import { AuthTable } from './auth/auth-table.ts';
+import type { Alarm } from './model/command.ts';
+import { isAttached } from './model/grant-entry.ts';
+import type { GrantRecord } from './grant/grant-table.ts';
+import { isVisibleAt, type RevisionRecord } from './mvcc/revision.ts';
+import { tombstone } from './mvcc/revision-writer.ts';
+import { Store, type StorePoint } from './mvcc/store.ts';
+import type { KeyValue, LeaseInfo, MemberRecord, Revision } from './model/result.ts';
+import { type SessionRecord, SessionTable } from './session/session-table.ts';
+import { StateMachine } from './state-machine.ts';
 
 export class StateRebuild {
   readonly #store: Store;

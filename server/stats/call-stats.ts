@@ -2,8 +2,8 @@
  * Counts client calls on every transport: gRPC methods, and the requests inside a session stream. Each method has its
  * own stats object, which is looked up once, so that counting a call costs only a few additions.
  */
-import { Histogram, exponentialBounds } from './histogram.js';
-import type { Sender } from '../lib/owners.js';
+import { Histogram, exponentialBounds } from './histogram.ts';
+import type { Sender } from '../lib/owners.ts';
 
 /** The sender of a call. Its properties are methods, so that they are computed only when needed. */
 export interface Origin extends Sender {

@@ -1,5 +1,5 @@
 /** A histogram with fixed buckets, counting since the process started. Reading never resets it. */
-import { assert } from '#common/assert.js';
+import { assert } from '../../common/assert.ts';
 
 export class Histogram {
   /** The inclusive upper bounds of the buckets, ascending. One more bucket holds all larger values. */

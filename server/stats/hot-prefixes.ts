@@ -2,9 +2,9 @@
  * Counts the reads and writes of the last minute by key prefix, which ends at a key's last `/`. The number of tracked
  * prefixes is bounded: a rare prefix is folded into its parent, so the total stays correct.
  */
-import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
-import { RecentSlots } from './recent-slots.js';
+import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.ts';
+import type { Clock } from '../lib/clock.ts';
+import { RecentSlots } from './recent-slots.ts';
 
 export interface PrefixLoad {
   /** The prefix, including its trailing slash. '' is the root. */

@@ -1,5 +1,5 @@
 /** Groups locks by their names, so that a bounded history of many similar locks keeps room for a rare one. */
-import type { ByteString } from '../lib/bytes.js';
+import type { ByteString } from '../lib/bytes.ts';
 
 /** The number of leading segments of a name that determine its group. */
 const GROUP_DEPTH_MAX = 6;

@@ -1,5 +1,5 @@
 /** Finds the recipe of a lock from the prefix that the client puts before its name, such as `mutex/`. */
-import type { ByteString } from '../lib/bytes.js';
+import type { ByteString } from '../lib/bytes.ts';
 
 export type LockRecipe = 'mutex' | 'cron' | 'rwLock' | 'semaphore' | 'election' | 'once' | 'feed';
 

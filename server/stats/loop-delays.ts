@@ -1,7 +1,7 @@
 /** Measures event loop delay as the lateness of a timer. A few samples per second are representative. */
-import type { Clock, Timer } from '../lib/clock.js';
-import { exponentialBounds } from './histogram.js';
-import { Timings } from './timings.js';
+import type { Clock, Timer } from '../lib/clock.ts';
+import { exponentialBounds } from './histogram.ts';
+import { Timings } from './timings.ts';
 
 const SAMPLE_MS = 50;
 

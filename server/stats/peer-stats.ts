@@ -1,7 +1,7 @@
 /** Statistics for the connection to each peer. */
-import type { Clock } from '../lib/clock.js';
-import { exponentialBounds } from './histogram.js';
-import { Timings } from './timings.js';
+import type { Clock } from '../lib/clock.ts';
+import { exponentialBounds } from './histogram.ts';
+import { Timings } from './timings.ts';
 
 const ROUND_TRIP_SECONDS = exponentialBounds(0.0001, 2, 16);
 

@@ -1,5 +1,5 @@
 /** A sliding window of equally long time slots. When a new slot starts, the oldest is dropped. */
-import type { Clock } from '../lib/clock.js';
+import type { Clock } from '../lib/clock.ts';
 
 export interface RecentSlotsDeps<Content> {
   readonly clock: Pick<Clock, 'now'>;

@@ -1,11 +1,11 @@
 /** All statistics of one member. They are recorded once, and both /metrics and the diagnosis service read them. */
-import type { Clock } from '../lib/clock.js';
-import { CallStats } from './call-stats.js';
-import { Histogram, exponentialBounds } from './histogram.js';
-import { LoopDelays } from './loop-delays.js';
-import { PeerStatsTable } from './peer-stats.js';
-import { Timings } from './timings.js';
-import { Traffic } from './traffic.js';
+import type { Clock } from '../lib/clock.ts';
+import { CallStats } from './call-stats.ts';
+import { Histogram, exponentialBounds } from './histogram.ts';
+import { LoopDelays } from './loop-delays.ts';
+import { PeerStatsTable } from './peer-stats.ts';
+import { Timings } from './timings.ts';
+import { Traffic } from './traffic.ts';
 
 /** Buckets from 1 ms to 8 s, as in etcd. */
 const DISK_SECONDS = exponentialBounds(0.001, 2, 14);

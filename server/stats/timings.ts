@@ -2,9 +2,9 @@
  * Records durations twice: in a histogram since process start, for metrics, and as percentiles of the last minute, for
  * diagnosis. The percentiles are at most 10 % too high.
  */
-import type { Clock } from '../lib/clock.js';
-import { Histogram } from './histogram.js';
-import { RecentSlots } from './recent-slots.js';
+import type { Clock } from '../lib/clock.ts';
+import { Histogram } from './histogram.ts';
+import { RecentSlots } from './recent-slots.ts';
 
 /** A summary of the last minute's durations. All fields are 0 if there were none. */
 export interface LastMinute {

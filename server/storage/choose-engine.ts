@@ -5,11 +5,11 @@
 import { readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import { ClassicLevelEngine } from './engine/classic-level-engine.js';
-import { EngineError, type Engine, type EngineName } from './engine/engine.js';
-import type { EngineOptions } from './engine/guarded-engine.js';
-import { RocksdbEngine } from './engine/rocksdb-engine.js';
-import { DataDirectoryError } from './storage-errors.js';
+import { ClassicLevelEngine } from './engine/classic-level-engine.ts';
+import { EngineError, type Engine, type EngineName } from './engine/engine.ts';
+import type { EngineOptions } from './engine/guarded-engine.ts';
+import { RocksdbEngine } from './engine/rocksdb-engine.ts';
+import { DataDirectoryError } from './storage-errors.ts';
 
 export type ProductionEngine = Exclude<EngineName, 'memory'>;
 

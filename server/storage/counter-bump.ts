@@ -1,6 +1,6 @@
 /** Raises the counters of fencing tokens and IDs in a recovery, above the values that the lost writes can have used. */
-import type { GrantClock, SessionClock, StateWrite } from '../state/model/result.js';
-import { numberAt } from './data-dir/bootstrap-disks.js';
+import type { GrantClock, SessionClock, StateWrite } from '../state/model/result.ts';
+import { numberAt } from './data-dir/bootstrap-disks.ts';
 
 /**
  * The step by which a recovery corrects a clock that is behind a counter. The fastest possible cluster needs four days

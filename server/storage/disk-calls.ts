@@ -2,7 +2,7 @@
  * Tracks the writes, fsyncs and reads that are in flight, to detect a stalled disk. A member whose disk hangs still
  * responds on the network, so the stall is not visible in any other way.
  */
-import type { Clock } from '../lib/clock.js';
+import type { Clock } from '../lib/clock.ts';
 
 /** Receives the duration of a completed write, and whether the write included an fsync. */
 type Ended = (ms: number, isSynced: boolean) => void;

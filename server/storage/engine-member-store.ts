@@ -4,18 +4,18 @@
  *
  * Invariant: logStart.index <= applied.index <= lastIndex, on disk and in memory, after every batch.
  */
-import { assert } from '#common/assert.js';
-import type { Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.js';
-import type { Revision } from '../state/model/result.js';
-import type { ActiveGeneration } from './codec/codec.js';
-import * as codec from './codec/codec.js';
-import type { Engine, EngineIterator, EngineOp, KeyRange, Pause } from './engine/engine.js';
-import { formatAt, type StoreVersion } from './formats.js';
-import type { MemberIdentity } from './data-dir/identity.js';
-import * as keys from './codec/keys.js';
-import { scanLog } from './log-scan.js';
-import { openBackupOf, type StateHost } from './etcd-snapshot/backup.js';
-import { openBackupOfWrites } from './etcd-snapshot/backup-of-writes.js';
+import { assert } from '../../common/assert.ts';
+import type { Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.ts';
+import type { Revision } from '../state/model/result.ts';
+import type { ActiveGeneration } from './codec/codec.ts';
+import * as codec from './codec/codec.ts';
+import type { Engine, EngineIterator, EngineOp, KeyRange, Pause } from './engine/engine.ts';
+import { formatAt, type StoreVersion } from './formats.ts';
+import type { MemberIdentity } from './data-dir/identity.ts';
+import * as keys from './codec/keys.ts';
+import { scanLog } from './log-scan.ts';
+import { openBackupOf, type StateHost } from './etcd-snapshot/backup.ts';
+import { openBackupOfWrites } from './etcd-snapshot/backup-of-writes.ts';
 import type {
   AppliedBatch,
   AppliedPoint,
@@ -23,20 +23,20 @@ import type {
   MemberStore,
   SaveBatch,
   StateInMemory,
-} from './member-store.js';
-import type { BackupReader, SnapshotReader, SnapshotWriter, StateRecords, StoredRevision } from './member-store.js';
-import { RangeCleaner } from './engine/range-cleaner.js';
-import { ReadGuard } from './read-guard.js';
-import { compactInParts } from './reclaim.js';
-import { openRecord } from './codec/record.js';
-import { activeOp, deleteEntryOp, entryOp, hardStateOp, identityOp, statePut } from './codec/record-ops.js';
-import { type EncodedBatch, encodeInSlices, isLarge } from './codec/large-batch.js';
-import { encode, type StateOps } from './codec/state-ops.js';
-import { EngineSnapshotReader } from './snapshot/snapshot-reader.js';
-import { EngineSnapshotWriter, type StagedSnapshot } from './snapshot/snapshot-writer.js';
-import { decodeRevisionRecord, StateScan } from './state-scan.js';
-import { newOrigin, StateHashes, type StateHash } from './state-hash.js';
-import { isCorruption, SnapshotError, StorageCorruptionError } from './storage-errors.js';
+} from './member-store.ts';
+import type { BackupReader, SnapshotReader, SnapshotWriter, StateRecords, StoredRevision } from './member-store.ts';
+import { RangeCleaner } from './engine/range-cleaner.ts';
+import { ReadGuard } from './read-guard.ts';
+import { compactInParts } from './reclaim.ts';
+import { openRecord } from './codec/record.ts';
+import { activeOp, deleteEntryOp, entryOp, hardStateOp, identityOp, statePut } from './codec/record-ops.ts';
+import { type EncodedBatch, encodeInSlices, isLarge } from './codec/large-batch.ts';
+import { encode, type StateOps } from './codec/state-ops.ts';
+import { EngineSnapshotReader } from './snapshot/snapshot-reader.ts';
+import { EngineSnapshotWriter, type StagedSnapshot } from './snapshot/snapshot-writer.ts';
+import { decodeRevisionRecord, StateScan } from './state-scan.ts';
+import { newOrigin, StateHashes, type StateHash } from './state-hash.ts';
+import { isCorruption, SnapshotError, StorageCorruptionError } from './storage-errors.ts';
 
 /** The metadata that open-member-store.ts has already read and validated. */
 export interface OpenedMember extends MemberIdentity {

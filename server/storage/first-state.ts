@@ -1,12 +1,12 @@
 /** The records that a new member writes before its first log entry. */
-import type { MemberRecord, StateWrite } from '../state/model/result.js';
-import * as codec from './codec/codec.js';
-import { appliedSubkey, metaKey } from './codec/keys.js';
-import { activeOp, hardStateOp, identityOp, metaPut, statePut } from './codec/record-ops.js';
-import type { EngineOp } from './engine/engine.js';
-import { formatAt } from './formats.js';
-import type { MemberIdentity } from './data-dir/identity.js';
-import type { AppliedPoint } from './member-store.js';
+import type { MemberRecord, StateWrite } from '../state/model/result.ts';
+import * as codec from './codec/codec.ts';
+import { appliedSubkey, metaKey } from './codec/keys.ts';
+import { activeOp, hardStateOp, identityOp, metaPut, statePut } from './codec/record-ops.ts';
+import type { EngineOp } from './engine/engine.ts';
+import { formatAt } from './formats.ts';
+import type { MemberIdentity } from './data-dir/identity.ts';
+import type { AppliedPoint } from './member-store.ts';
 
 export const FIRST_GENERATION = 1;
 

@@ -8,7 +8,7 @@
  *
  * A format change is gated by a feature level like any other feature, because it rules out a downgrade.
  */
-import type { Engine } from './engine/engine.js';
+import type { Engine } from './engine/engine.ts';
 
 export const FIRST_FORMAT = 1;
 const LEVEL_FORMAT = 2;

@@ -3,13 +3,13 @@
  * can have a hole. A hole is reported as corruption and never treated as the end of the log, because truncating there
  * would drop entries that a quorum relies on.
  */
-import type { Entry, LogIndex, SnapshotMeta } from '../raft/types.js';
-import { decodeStored } from './codec/codec.js';
-import type { Engine } from './engine/engine.js';
-import { decodeEntry } from './codec/entry-codec.js';
-import { logIndexOf, logRange } from './codec/keys.js';
-import { openRecord } from './codec/record.js';
-import { StorageCorruptionError } from './storage-errors.js';
+import type { Entry, LogIndex, SnapshotMeta } from '../raft/types.ts';
+import { decodeStored } from './codec/codec.ts';
+import type { Engine } from './engine/engine.ts';
+import { decodeEntry } from './codec/entry-codec.ts';
+import { logIndexOf, logRange } from './codec/keys.ts';
+import { openRecord } from './codec/record.ts';
+import { StorageCorruptionError } from './storage-errors.ts';
 
 const SLICE_ENTRIES = 1000;
 

@@ -2,14 +2,14 @@
  * The interface to a member's persistent data: identity, hard state, Raft log, replicated state and snapshots.
  * codec/keys.ts describes the key layout.
  */
-import type { ConfState, Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.js';
-import type { LeaseInfo, MemberRecord, PutRevision, Revision, StateWrite } from '../state/model/result.js';
-import type { AuthRecord } from '../state/model/auth-records.js';
-import type { Alarm } from '../state/model/command.js';
-import type { GrantRecord } from '../state/grant/grant-table.js';
-import type { SessionRecord } from '../state/session/session-table.js';
-import type { EntryEnd, StateHashes } from './state-hash.js';
-import type { Pause } from './engine/engine.js';
+import type { ConfState, Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.ts';
+import type { LeaseInfo, MemberRecord, PutRevision, Revision, StateWrite } from '../state/model/result.ts';
+import type { AuthRecord } from '../state/model/auth-records.ts';
+import type { Alarm } from '../state/model/command.ts';
+import type { GrantRecord } from '../state/grant/grant-table.ts';
+import type { SessionRecord } from '../state/session/session-table.ts';
+import type { EntryEnd, StateHashes } from './state-hash.ts';
+import type { Pause } from './engine/engine.ts';
 
 /** The data that is loaded at startup, after checking record CRCs, log continuity, index order and identity. */
 export interface LoadedMember {

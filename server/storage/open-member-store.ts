@@ -7,17 +7,17 @@
  *   initial state in engine   the next start finds it complete and continues
  *   identity `ready`          from now on, an empty engine means data loss
  */
-import { successionOf } from '#common/cluster-lineage.js';
-import { FEATURE_LEVEL } from '../lib/feature-level.js';
-import type { ConfState, HardState } from '../raft/types.js';
-import type { MemberInfo } from '../state/model/result.js';
-import * as codec from './codec/codec.js';
-import { EngineMemberStore, type OpenedMember } from './engine-member-store.js';
-import type { StateHost } from './etcd-snapshot/backup.js';
-import type { Engine } from './engine/engine.js';
-import { SEEDED_LOG_START, seedCounters, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
-import { type Migration, MIGRATIONS, newestFormat, type StoreVersion } from './formats.js';
-import { FIRST_NUMBER } from './data-dir/bootstrap-disks.js';
+import { successionOf } from '../../common/cluster-lineage.ts';
+import { FEATURE_LEVEL } from '../lib/feature-level.ts';
+import type { ConfState, HardState } from '../raft/types.ts';
+import type { MemberInfo } from '../state/model/result.ts';
+import * as codec from './codec/codec.ts';
+import { EngineMemberStore, type OpenedMember } from './engine-member-store.ts';
+import type { StateHost } from './etcd-snapshot/backup.ts';
+import type { Engine } from './engine/engine.ts';
+import { SEEDED_LOG_START, seedCounters, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.ts';
+import { type Migration, MIGRATIONS, newestFormat, type StoreVersion } from './formats.ts';
+import { FIRST_NUMBER } from './data-dir/bootstrap-disks.ts';
 import {
   forcedIdentity,
   hexId,
@@ -27,11 +27,11 @@ import {
   readIdentity,
   type StoredIdentity,
   writeIdentity,
-} from './data-dir/identity.js';
-import { everyKey, memberSubkey, metaKey, stateKey } from './codec/keys.js';
-import type { MemberStore } from './member-store.js';
-import { identityOp, metaPut, stateOp } from './codec/record-ops.js';
-import { CORRUPTION_ADVICE, DataDirectoryError, StorageCorruptionError } from './storage-errors.js';
+} from './data-dir/identity.ts';
+import { everyKey, memberSubkey, metaKey, stateKey } from './codec/keys.ts';
+import type { MemberStore } from './member-store.ts';
+import { identityOp, metaPut, stateOp } from './codec/record-ops.ts';
+import { CORRUPTION_ADVICE, DataDirectoryError, StorageCorruptionError } from './storage-errors.ts';
 
 export interface OpenMemberStoreOptions extends StateHost {
   /** An unopened engine. If `openMemberStore` rejects, it leaves the engine closed. */

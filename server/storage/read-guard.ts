@@ -5,10 +5,10 @@
  * ends the process with SIGBUS. Its iterators also skip an unreadable table and report that only at their end. LevelDB is
  * therefore not read at all while a table is damaged.
  */
-import { systemClock } from '../lib/clock.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import { type Damage, type Engine, EngineError, type EngineIterator, type KeyRange } from './engine/engine.js';
-import { isCorruption } from './storage-errors.js';
+import { systemClock } from '../lib/clock.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import { type Damage, type Engine, EngineError, type EngineIterator, type KeyRange } from './engine/engine.ts';
+import { isCorruption } from './storage-errors.ts';
 
 /** Reads of LevelDB share a check of the files for this long, because a check costs more than a read. */
 const CHECK_VALID_MS = 1_000;

@@ -1,5 +1,5 @@
 /** Reclaims the space of deleted data on a nearly full disk, by compacting a key range in parts. */
-import type { Engine, KeyRange } from './engine/engine.js';
+import type { Engine, KeyRange } from './engine/engine.ts';
 
 /**
  * The bytes of data that one engine compaction rewrites. The disk needs this much free space, because the engine

@@ -3,10 +3,10 @@
  * go unnoticed until the next restart, when the peers' copies may be corrupt too. A member that finds corruption must
  * stop, and its next start reports how to recover.
  */
-import type { Clock, Timer } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import type { MemberStore } from './member-store.js';
-import { isCorruption } from './storage-errors.js';
+import type { Clock, Timer } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { MemberStore } from './member-store.ts';
+import { isCorruption } from './storage-errors.ts';
 
 /** The pause between two passes over the files. */
 const REST_MS = 15_000;

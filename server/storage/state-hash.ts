@@ -6,7 +6,7 @@
  * every index. Batching, restarts, snapshots and the order of writes within an entry do not affect it. The deletes of a
  * compaction are excluded, because each member performs them at its own pace.
  */
-import type { LogIndex } from '../raft/types.js';
+import type { LogIndex } from '../raft/types.ts';
 
 /** The hash of all writes applied up to some log index. */
 export interface StateHash {

@@ -2,20 +2,20 @@
  * Reads a consistent view of the replicated state. It verifies the checksum and encoding of every record, and that no
  * revision after the compacted one is missing. It never writes.
  */
-import { assert } from '#common/assert.js';
-import type { LeaseInfo, MemberRecord, Revision } from '../state/model/result.js';
-import type { AuthRecord } from '../state/model/auth-records.js';
-import type { Alarm } from '../state/model/command.js';
-import type { GrantRecord } from '../state/grant/grant-table.js';
-import type { SessionRecord } from '../state/session/session-table.js';
-import { decodeApplied, decodeLease, decodeMember, decodeNumber, decodeRecord } from './codec/codec.js';
-import { decodeRevision } from './codec/revision-codec.js';
-import type { EngineIterator, Pair } from './engine/engine.js';
-import { leaseSubkey, revisionOf, STATE_SUBKEY_START, stateSubkey, stateTable, tableOf } from './codec/keys.js';
-import type { AppliedPoint, StateRecords, StoredRevision } from './member-store.js';
-import { CRC_BYTES, checksumMismatch, isIntact } from './codec/record.js';
-import { decodeAlarmRecord, decodeAuthRecord, decodeGrantRecord, decodeSessionRecord } from './codec/state-records.js';
-import { StorageCorruptionError } from './storage-errors.js';
+import { assert } from '../../common/assert.ts';
+import type { LeaseInfo, MemberRecord, Revision } from '../state/model/result.ts';
+import type { AuthRecord } from '../state/model/auth-records.ts';
+import type { Alarm } from '../state/model/command.ts';
+import type { GrantRecord } from '../state/grant/grant-table.ts';
+import type { SessionRecord } from '../state/session/session-table.ts';
+import { decodeApplied, decodeLease, decodeMember, decodeNumber, decodeRecord } from './codec/codec.ts';
+import { decodeRevision } from './codec/revision-codec.ts';
+import type { EngineIterator, Pair } from './engine/engine.ts';
+import { leaseSubkey, revisionOf, STATE_SUBKEY_START, stateSubkey, stateTable, tableOf } from './codec/keys.ts';
+import type { AppliedPoint, StateRecords, StoredRevision } from './member-store.ts';
+import { CRC_BYTES, checksumMismatch, isIntact } from './codec/record.ts';
+import { decodeAlarmRecord, decodeAuthRecord, decodeGrantRecord, decodeSessionRecord } from './codec/state-records.ts';
+import { StorageCorruptionError } from './storage-errors.ts';
 
 /** Records per engine read for the head of the state: the applied index, the compacted revision and the members. */
 const HEAD_SLICE = 64;

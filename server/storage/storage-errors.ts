@@ -1,6 +1,6 @@
 /** Errors for rejected data directories, records, snapshots and backups. Their messages are written for operators. */
-import { CodedError } from './coded-error.js';
-import { EngineError } from './engine/engine.js';
+import { CodedError } from './coded-error.ts';
+import { EngineError } from './engine/engine.ts';
 
 /** Recovery advice for unusable data. An old copy is unsafe: it lacks votes and writes that peers rely on. */
 export const CORRUPTION_ADVICE = `If its cluster has a majority without this member, remove it there and add it again with an empty data \
@@ -10,14 +10,12 @@ directory; never start it from an old copy. If there is no majority, start a mem
 /** A stored record is corrupt or missing. The member must not serve the data, and never repairs it by truncation. */
 export class StorageCorruptionError extends Error {
   override readonly name = 'StorageCorruptionError';
+  /** The affected log index, or undefined if the corruption is not in the log. */
+  readonly index: number | undefined;
 
-  constructor(
-    message: string,
-    /** The affected log index, or undefined if the corruption is not in the log. */
-    readonly index?: number,
-    options?: ErrorOptions,
-  ) {
+  constructor(message: string, index?: number, options?: ErrorOptions) {
     super(message, options);
+    this.index = index;
   }
 }
 

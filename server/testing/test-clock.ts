@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../lib/clock.js';
-import { TimerQueue } from './timer-queue.js';
+import type { Clock, Timer } from '../lib/clock.ts';
+import { TimerQueue } from './timer-queue.ts';
 
 /** Captured at load, because a test may install fake timers. */
 const { setImmediate } = globalThis;

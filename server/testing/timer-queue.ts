@@ -1,4 +1,4 @@
-import type { Timer } from '../lib/clock.js';
+import type { Timer } from '../lib/clock.ts';
 
 interface PendingTimer {
   readonly at: number;

@@ -2,7 +2,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { TlsSettings } from './tls-settings.js';
+import type { TlsSettings } from './tls-settings.ts';
 
 const UNKNOWN_AUTHORITY = 'is signed by an untrusted CA';
 

@@ -6,17 +6,17 @@ import { type BigIntStats, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { ConnectionOptions, SecureContext, Server, TLSSocket } from 'node:tls';
 import { X509Certificate } from 'node:crypto';
-import { identityProblem } from '#common/platform/server-identity.js';
-import type { Clock, Timer } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { callerProblem, CertificateRefusal, nameProblem } from './certificate-problems.js';
-import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
-import { ownCertificateWarnings, type Port } from './own-certificate.js';
-import { ownHostProblem } from './peer-trust.js';
-import { Revocations } from './revocations.js';
-import type { SelfSignedFiles } from './self-signed.js';
-import { dialSettings, type TlsSettings } from './tls-settings.js';
+import { identityProblem } from '../../common/platform/server-identity.ts';
+import type { Clock, Timer } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { callerProblem, CertificateRefusal, nameProblem } from './certificate-problems.ts';
+import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.ts';
+import { ownCertificateWarnings, type Port } from './own-certificate.ts';
+import { ownHostProblem } from './peer-trust.ts';
+import { Revocations } from './revocations.ts';
+import type { SelfSignedFiles } from './self-signed.ts';
+import { dialSettings, type TlsSettings } from './tls-settings.ts';
 
 export interface CertificatesDeps {
   readonly settings: TlsSettings;

@@ -2,9 +2,9 @@
 import { constants, type X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { readCertificates, readPrivateKey } from '#common/platform/pem.js';
-import { revokedSerials } from './revocation-list.js';
-import type { TlsSettings } from './tls-settings.js';
+import { readCertificates, readPrivateKey } from '../../common/platform/pem.ts';
+import { revokedSerials } from './revocation-list.ts';
+import type { TlsSettings } from './tls-settings.ts';
 
 export interface Credentials {
   readonly options: SecureContextOptions;
@@ -28,15 +28,14 @@ export type TlsFile = (typeof tlsFiles)[number];
 /** A certificate, key, CA or revocation file is unusable. */
 export class CertificateError extends Error {
   override readonly name = 'CertificateError';
+  readonly file: TlsFile;
+  readonly path: string;
 
   /** `text` is the reason. The message is "path: text". */
-  constructor(
-    readonly file: TlsFile,
-    readonly path: string,
-    text: string,
-    cause?: unknown,
-  ) {
+  constructor(file: TlsFile, path: string, text: string, cause?: unknown) {
     super(`${path}: ${text}`, { cause });
+    this.file = file;
+    this.path = path;
   }
 }
 

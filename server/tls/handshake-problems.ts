@@ -1,5 +1,5 @@
 /** Translates the OpenSSL error codes of a failed TLS handshake into readable messages. */
-import { certificateProblem } from './certificate-problems.js';
+import { certificateProblem } from './certificate-problems.ts';
 
 const problems: readonly (readonly [code: RegExp, problem: string])[] = [
   [/UNSUPPORTED_PROTOCOL|VERSION_TOO_LOW|ALERT_PROTOCOL_VERSION/, 'no TLS version in common'],

@@ -1,9 +1,9 @@
 /** Predicts why new connections will reject this member's certificate. Open connections hide that until a restart. */
-import { identityProblem } from '#common/platform/server-identity.js';
-import { type EndpointUrl, isSecure, isWildcard, parseEndpointUrl } from '../lib/endpoint-url.js';
-import { allowsUsage } from './certificate-problems.js';
-import type { Credentials } from './credentials.js';
-import type { TlsSettings } from './tls-settings.js';
+import { identityProblem } from '../../common/platform/server-identity.ts';
+import { type EndpointUrl, isSecure, isWildcard, parseEndpointUrl } from '../lib/endpoint-url.ts';
+import { allowsUsage } from './certificate-problems.ts';
+import type { Credentials } from './credentials.ts';
+import type { TlsSettings } from './tls-settings.ts';
 
 export type Port = 'client' | 'peer';
 

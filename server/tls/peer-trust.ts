@@ -1,8 +1,8 @@
 /** Detects a peer port that trusts the certificates of clients. Users and roles do not protect that port. */
-import type { Advisory } from '../lib/advisory.js';
-import { hostCertificateProblem } from './certificate-problems.js';
-import { chainOf, type Credentials, hasSameKey } from './credentials.js';
-import type { TlsSettings } from './tls-settings.js';
+import type { Advisory } from '../lib/advisory.ts';
+import { hostCertificateProblem } from './certificate-problems.ts';
+import { chainOf, type Credentials, hasSameKey } from './credentials.ts';
+import type { TlsSettings } from './tls-settings.ts';
 
 interface PortTrust {
   readonly settings: TlsSettings;

@@ -3,8 +3,8 @@
  * cannot verify a later certificate. So the file lists the successor long before the member presents it.
  */
 import type { X509Certificate } from 'node:crypto';
-import type { Advisory } from '../lib/advisory.js';
-import { type Credentials, expiryOf } from './credentials.js';
+import type { Advisory } from '../lib/advisory.ts';
+import { type Credentials, expiryOf } from './credentials.ts';
 
 /** How long before the expiry the successor is generated. It precedes the expiry warnings and alerts. */
 const RENEW_MS = 60 * 86_400_000;

@@ -5,7 +5,7 @@
  * A running member reloads the list on its event loop. An ASN.1 library builds an object for each field: for 100,000
  * entries, node-forge needs three times as long as this parser, close to an election timeout, and five times the heap.
  */
-import { pemBlocks } from '#common/platform/pem.js';
+import { pemBlocks } from '../../common/platform/pem.ts';
 
 const INTEGER = 0x02;
 const SEQUENCE = 0x30;

@@ -1,10 +1,10 @@
 /** Enforces the revocation list of one port, on new connections and on open ones, both incoming and outgoing. */
 import type { PeerCertificate, TLSSocket } from 'node:tls';
-import type { Logger } from '../lib/logger.js';
-import { CertificateRefusal } from './certificate-problems.js';
-import { readRevokedSerials } from './credentials.js';
-import { plainSerial, revokedSerials } from './revocation-list.js';
-import type { TlsSettings } from './tls-settings.js';
+import type { Logger } from '../lib/logger.ts';
+import { CertificateRefusal } from './certificate-problems.ts';
+import { readRevokedSerials } from './credentials.ts';
+import { plainSerial, revokedSerials } from './revocation-list.ts';
+import type { TlsSettings } from './tls-settings.ts';
 
 const REVOKED = 'was revoked';
 

@@ -4,13 +4,13 @@ import { mkdir, readFile, realpath, stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { replaceFile } from '#common/platform/replace-file.js';
-import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { type Credentials, expiryOf, readCredentials } from './credentials.js';
-import { canReuseKey, planRenewal, type RenewalPlan } from './renewal.js';
-import type { TlsSettings } from './tls-settings.js';
+import { replaceFile } from '../../common/platform/replace-file.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { type Credentials, expiryOf, readCredentials } from './credentials.ts';
+import { canReuseKey, planRenewal, type RenewalPlan } from './renewal.ts';
+import type { TlsSettings } from './tls-settings.ts';
 
 export interface SelfSignedDeps {
   readonly settings: TlsSettings;

@@ -1,8 +1,8 @@
 /** The lagging watchers for which one slice of history is read. The slice contains only what these watchers receive. */
-import type { ByteString } from '../lib/bytes.js';
-import type { Event, Revision } from '../state/model/result.js';
-import type { WatchIndex } from './watch-index.js';
-import type { StreamWatcher } from './watch-stream.js';
+import type { ByteString } from '../lib/bytes.ts';
+import type { Event, Revision } from '../state/model/result.ts';
+import type { WatchIndex } from './watch-index.ts';
+import type { StreamWatcher } from './watch-stream.ts';
 
 export interface HistorySlice {
   /** The events that the audience receives, from its position up to and including revision `to`. */
@@ -19,13 +19,13 @@ export class Audience {
   /** The number of event-watcher pairs that `needOf` has visited. */
   visits = 0;
   readonly #index: WatchIndex<StreamWatcher>;
+  readonly from: Revision;
+  readonly watchers: ReadonlySet<StreamWatcher>;
 
   /** `from.sub` is above 0 if the watchers have received the first parts of revision `from.main`. */
-  constructor(
-    readonly from: Revision,
-    readonly watchers: ReadonlySet<StreamWatcher>,
-    index: WatchIndex<StreamWatcher>,
-  ) {
+  constructor(from: Revision, watchers: ReadonlySet<StreamWatcher>, index: WatchIndex<StreamWatcher>) {
+    this.from = from;
+    this.watchers = watchers;
     this.#index = index;
   }
 

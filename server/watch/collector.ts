@@ -2,8 +2,8 @@
  * Collects the events of one live revision or one slice of history for their watchers, in `Watcher.collected`. Watchers
  * with different, overlapping ranges each need an event list of their own, so the number of list items is limited.
  */
-import type { EventRun } from './event-run.js';
-import type { StreamWatcher } from './watch-stream.js';
+import type { EventRun } from './event-run.ts';
+import type { StreamWatcher } from './watch-stream.ts';
 
 /** The heap that one item of an event list takes. */
 const ITEM_BYTES = 100;

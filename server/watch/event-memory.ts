@@ -1,5 +1,5 @@
 /** Counts the heap that buffered events take, against a limit of its own and in the member's HeapAccount. */
-import type { HeapAccount } from '../lib/heap-account.js';
+import type { HeapAccount } from '../lib/heap-account.ts';
 
 /** The heap is retained in steps of this size. The first step is free, so that light traffic never calls the account. */
 const STEP_BYTES = 64 * 1024;

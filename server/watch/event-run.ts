@@ -3,7 +3,7 @@
  * so that derived data such as the wire encoding is computed once. To keep it shared as it grows, appending the same
  * event again with `with` returns the same cached object.
  */
-import type { Event } from '../state/model/result.js';
+import type { Event } from '../state/model/result.ts';
 
 export class EventRun {
   readonly last: Event;

@@ -3,7 +3,7 @@
  * that contain a key. It is an AVL tree ordered by (start, end), in which each node stores the highest end in its
  * subtree.
  */
-import { type ByteString, compareByteStrings } from '../lib/bytes.js';
+import { type ByteString, compareByteStrings } from '../lib/bytes.ts';
 
 /** The end of an unbounded interval. It sorts after every byte string. */
 export const NO_END = '\uffff';

@@ -1,8 +1,8 @@
 /** Caches the newest events, in whole revisions without gaps, so that most lagging watchers need no disk read. */
-import type { Event } from '../state/model/result.js';
-import type { WatchLimits } from './watch-limits.js';
-import type { EventMemory } from './event-memory.js';
-import { estimateEventBytes, EVENT_OBJECTS_BYTES } from './event-run.js';
+import type { Event } from '../state/model/result.ts';
+import type { WatchLimits } from './watch-limits.ts';
+import type { EventMemory } from './event-memory.ts';
+import { estimateEventBytes, EVENT_OBJECTS_BYTES } from './event-run.ts';
 
 interface Entry {
   readonly events: readonly Event[];

@@ -6,24 +6,24 @@
  * Invariant: a watcher's matching events are queued exactly once, in order: up to the current revision if it is synced,
  * and below its `next` revision if it is behind.
  */
-import { assert } from '#common/assert.js';
-import { HeapAccount } from '../lib/heap-account.js';
-import type { Event } from '../state/model/result.js';
-import { Audience, type HistorySlice } from './audience.js';
-import { Collector } from './collector.js';
-import { EventMemory } from './event-memory.js';
-import { EventRun } from './event-run.js';
-import { RecentEvents } from './recent-events.js';
-import { WatchIndex } from './watch-index.js';
-import { budgetLimits, WATCH_LIMITS, type WatchLimits } from './watch-limits.js';
+import { assert } from '../../common/assert.ts';
+import { HeapAccount } from '../lib/heap-account.ts';
+import type { Event } from '../state/model/result.ts';
+import { Audience, type HistorySlice } from './audience.ts';
+import { Collector } from './collector.ts';
+import { EventMemory } from './event-memory.ts';
+import { EventRun } from './event-run.ts';
+import { RecentEvents } from './recent-events.ts';
+import { WatchIndex } from './watch-index.ts';
+import { budgetLimits, WATCH_LIMITS, type WatchLimits } from './watch-limits.ts';
 import {
   type WatchAuthorizer,
   type StreamHost,
   type StreamReader,
   type StreamWatcher,
   WatchStream,
-} from './watch-stream.js';
-import { isHeapReserved, limitFor } from '../lib/owners.js';
+} from './watch-stream.ts';
+import { isHeapReserved, limitFor } from '../lib/owners.ts';
 
 export interface HubOptions {
   /** The current store revision. The first events passed to `WatchHub.publish` must have this revision plus 1. */

@@ -1,7 +1,7 @@
 /** Finds the watchers of a key: in O(1) for single-key watchers, and in O(log n) per range that contains it. */
-import type { ByteString } from '../lib/bytes.js';
-import { IntervalTree, NO_END } from './interval-tree.js';
-import type { WatchSpec } from './watch-output.js';
+import type { ByteString } from '../lib/bytes.ts';
+import { IntervalTree, NO_END } from './interval-tree.ts';
+import type { WatchSpec } from './watch-output.ts';
 
 export class WatchIndex<W extends { readonly spec: Pick<WatchSpec, 'key' | 'rangeEnd'> }> {
   readonly #keys = new Map<ByteString, Set<W>>();

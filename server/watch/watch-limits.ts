@@ -1,4 +1,4 @@
-import { type MemoryBudget, USUAL_BUDGET } from '../lib/memory-budget.js';
+import { type MemoryBudget, USUAL_BUDGET } from '../lib/memory-budget.ts';
 
 /** A client that has read nothing for this long loses its held history, and its memory if other streams need it. */
 export const STALLED_MS_MAX = 5_000;

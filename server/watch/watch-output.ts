@@ -1,7 +1,7 @@
 /** The requests and responses of a watch stream, as plain data. */
-import type { ByteString } from '../lib/bytes.js';
-import type { ErrorCode } from '../lib/quorate-error.js';
-import type { Event } from '../state/model/result.js';
+import type { ByteString } from '../lib/bytes.ts';
+import type { ErrorCode } from '../lib/quorate-error.ts';
+import type { Event } from '../state/model/result.ts';
 
 export interface WatchSpec {
   /** The key or the start of the range. It must not be empty. */

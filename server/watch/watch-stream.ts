@@ -2,13 +2,13 @@
  * One client's watch stream: its watchers and a bounded, ordered output queue. Responses to create, cancel and progress
  * requests bypass the bound, so the caller must stop passing in requests while the stream is full.
  */
-import type { ErrorCode } from '../lib/quorate-error.js';
-import type { KeyRange } from '../state/model/key-range.js';
-import { ALL_WATCHERS, type WatchBatch, type WatchOutput, type WatchRefusal, type WatchSpec } from './watch-output.js';
-import type { WatchLimits } from './watch-limits.js';
-import type { EventMemory } from './event-memory.js';
-import { estimateEventBytes, EventRun } from './event-run.js';
-import { type WaitingBatch, Watcher } from './watcher.js';
+import type { ErrorCode } from '../lib/quorate-error.ts';
+import type { KeyRange } from '../state/model/key-range.ts';
+import { ALL_WATCHERS, type WatchBatch, type WatchOutput, type WatchRefusal, type WatchSpec } from './watch-output.ts';
+import type { WatchLimits } from './watch-limits.ts';
+import type { EventMemory } from './event-memory.ts';
+import { estimateEventBytes, EventRun } from './event-run.ts';
+import { type WaitingBatch, Watcher } from './watcher.ts';
 
 /** The operations that a watch stream calls on the WatchHub that owns it. */
 export interface StreamHost {
@@ -104,13 +104,10 @@ export class WatchStream {
   #isStalled = false;
   /** True from when the member's memory limits delay an output until the output queue is empty. */
   #isDelayed = false;
+  readonly owner: string;
 
-  constructor(
-    host: StreamHost,
-    reader: StreamReader,
-    authorize: WatchAuthorizer = () => undefined,
-    readonly owner = '',
-  ) {
+  constructor(host: StreamHost, reader: StreamReader, authorize: WatchAuthorizer = () => undefined, owner = '') {
+    this.owner = owner;
     this.#host = host;
     this.reader = reader;
     this.#authorize = authorize;

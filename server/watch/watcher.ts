@@ -1,7 +1,7 @@
 /** One watcher: its request and its position in history. */
-import type { Event } from '../state/model/result.js';
-import type { EventRun } from './event-run.js';
-import type { WatchSpec } from './watch-output.js';
+import type { Event } from '../state/model/result.ts';
+import type { EventRun } from './event-run.ts';
+import type { WatchSpec } from './watch-output.ts';
 
 /** A watcher's batch of events in the output queue of its stream. */
 export interface WaitingBatch {

@@ -1,15 +1,15 @@
 /** Loads the TLS certificates of the client and peer ports. */
-import type { ServerConfig } from '../config/config.js';
-import type { Advisory } from '../lib/advisory.js';
-import { type Clock, systemClock } from '../lib/clock.js';
-import { type EndpointUrl, isSecure, isWildcard } from '../lib/endpoint-url.js';
-import type { Logger } from '../lib/logger.js';
-import { openDataDirectory } from '../storage/data-dir/data-directory.js';
-import { Certificates } from '../tls/certificates.js';
-import { peerTrustAdvisory, sharesClientCa } from '../tls/peer-trust.js';
-import { renewalAdvisory } from '../tls/renewal.js';
-import { SelfSignedFiles } from '../tls/self-signed.js';
-import { hasTls, type TlsSettings } from '../tls/tls-settings.js';
+import type { ServerConfig } from '../config/config.ts';
+import type { Advisory } from '../lib/advisory.ts';
+import { type Clock, systemClock } from '../lib/clock.ts';
+import { type EndpointUrl, isSecure, isWildcard } from '../lib/endpoint-url.ts';
+import type { Logger } from '../lib/logger.ts';
+import { openDataDirectory } from '../storage/data-dir/data-directory.ts';
+import { Certificates } from '../tls/certificates.ts';
+import { peerTrustAdvisory, sharesClientCa } from '../tls/peer-trust.ts';
+import { renewalAdvisory } from '../tls/renewal.ts';
+import { SelfSignedFiles } from '../tls/self-signed.ts';
+import { hasTls, type TlsSettings } from '../tls/tls-settings.ts';
 
 /** The certificates of each port; undefined for a port without TLS. */
 export interface PortCertificates {

@@ -1,25 +1,25 @@
 /** Builds the member's services from the configuration and starts the client port. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
-import type { ServerConfig } from '../config/config.js';
-import { ClientHttp } from '../http/client-http.js';
-import { isWildcard } from '../lib/endpoint-url.js';
-import { OriginCheck } from '../http/origin-check.js';
-import { receiveOverheadBytes } from '../rpc/client-services.js';
-import { DEFAULT_CLUSTER_TOKEN } from '../config/config-options.js';
-import type { TokenSharing } from '../member/auth/token-sharing.js';
-import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
-import type { ReportedWork } from '../member/work/reported-work.js';
-import type { WorkMonitor } from '../member/work/work-monitor.js';
-import { createMemberServices } from '../member/member-services.js';
-import { consoleOpener, type ConsoleSources, performTask } from './console-access.js';
-import { consoleLogin } from './console-login.js';
-import type { NodeParts, ProcessParts } from './parts.js';
-import { outcomesFromWire } from '../rpc/admin/work-outcomes.js';
-import type { StartGate } from '../rpc/call/start-gate.js';
-import { type ClientServer, startClientServer } from '../rpc/client-server.js';
-import { WatchCalls } from '../rpc/watch/watch-service.js';
-import { nodeSecrets } from '../secrets/node-secrets.js';
+import type { ServerConfig } from '../config/config.ts';
+import { ClientHttp } from '../http/client-http.ts';
+import { isWildcard } from '../lib/endpoint-url.ts';
+import { OriginCheck } from '../http/origin-check.ts';
+import { receiveOverheadBytes } from '../rpc/client-services.ts';
+import { DEFAULT_CLUSTER_TOKEN } from '../config/config-options.ts';
+import type { TokenSharing } from '../member/auth/token-sharing.ts';
+import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.ts';
+import type { ReportedWork } from '../member/work/reported-work.ts';
+import type { WorkMonitor } from '../member/work/work-monitor.ts';
+import { createMemberServices } from '../member/member-services.ts';
+import { consoleOpener, type ConsoleSources, performTask } from './console-access.ts';
+import { consoleLogin } from './console-login.ts';
+import type { NodeParts, ProcessParts } from './parts.ts';
+import { outcomesFromWire } from '../rpc/admin/work-outcomes.ts';
+import type { StartGate } from '../rpc/call/start-gate.ts';
+import { type ClientServer, startClientServer } from '../rpc/client-server.ts';
+import { WatchCalls } from '../rpc/watch/watch-service.ts';
+import { nodeSecrets } from '../secrets/node-secrets.ts';
 
 interface ClientPortParts {
   readonly diagnosis: NodeDiagnosis;

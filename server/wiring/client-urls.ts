@@ -1,9 +1,9 @@
 /** Chooses the client URLs that a member advertises, and publishes them in the member list. */
-import { identityProblem } from '#common/platform/server-identity.js';
-import type { ServerConfig } from '../config/config.js';
-import { isSecure } from '../lib/endpoint-url.js';
-import type { AdminMember } from '../member/admin-member.js';
-import type { ProcessParts } from './parts.js';
+import { identityProblem } from '../../common/platform/server-identity.ts';
+import type { ServerConfig } from '../config/config.ts';
+import { isSecure } from '../lib/endpoint-url.ts';
+import type { AdminMember } from '../member/admin-member.ts';
+import type { ProcessParts } from './parts.ts';
 
 /**
  * Publishes the URLs in the background once `after` has resolved, and again whenever a reloaded certificate changes

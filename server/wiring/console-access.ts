@@ -1,41 +1,41 @@
 /** Gives the web console its access to the member, with the permissions of the user who sent the request. */
 import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { type DelegateReply, DelegateRequest } from '@quorate/proto/quorate/internal/peer.js';
-import type { ConsoleDeps } from '../http/console/console-http.js';
+import { type DelegateReply, DelegateRequest } from '../../proto/gen/quorate/internal/peer.ts';
+import type { ConsoleDeps } from '../http/console/console-http.ts';
 import type {
   Connection,
   ConsoleAccess,
   LeaseFacts,
   MemberWatches,
   SessionFacts,
-} from '../http/console/console-port.js';
-import { byteStringFrom } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import { messageOf, QuorateError } from '../lib/quorate-error.js';
-import type { AuthMember } from '../member/auth/auth-member.js';
-import { type Diagnosis, RENEWALS_MAX } from '../member/diagnosis/diagnosis.js';
-import type { KvMember } from '../member/kv-member.js';
-import { outcomeToError } from '../member/requests.js';
-import type { SessionMember } from '../member/session-member.js';
-import type { GrantStats } from '../metrics/grant-stats.js';
-import { withoutAliases } from '../member/diagnosis/lock-aliases.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { audit } from '../member/auth/audit.js';
-import { addressOn, credentialsIn } from '../rpc/call/credentials.js';
-import type { InProcessTransport } from '../rpc/call/in-process.js';
-import type { StartGate } from '../rpc/call/start-gate.js';
-import type { DelegatedTask, PeerReports } from '../rpc/peer/peer-reports.js';
-import type { WatchCalls } from '../rpc/watch/watch-service.js';
-import type { Action } from '../state/auth/authorize.js';
-import { explained } from '../state/auth/denial.js';
-import { authorizeAtEntry } from '../state/auth/entry-rules.js';
-import type { Caller } from '../state/model/caller.js';
-import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.js';
-import { leasesRenewedBy, locksOfClient, mayReadLock, searchLeases, searchLocks } from './console-search.js';
-import { clientOfSession } from '#common/client-name.js';
-import * as layouts from '#common/recipes/layouts.js';
+} from '../http/console/console-port.ts';
+import { byteStringFrom } from '../lib/bytes.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { Logger } from '../lib/logger.ts';
+import { messageOf, QuorateError } from '../lib/quorate-error.ts';
+import type { AuthMember } from '../member/auth/auth-member.ts';
+import { type Diagnosis, RENEWALS_MAX } from '../member/diagnosis/diagnosis.ts';
+import type { KvMember } from '../member/kv-member.ts';
+import { outcomeToError } from '../member/requests.ts';
+import type { SessionMember } from '../member/session-member.ts';
+import type { GrantStats } from '../metrics/grant-stats.ts';
+import { withoutAliases } from '../member/diagnosis/lock-aliases.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import { audit } from '../member/auth/audit.ts';
+import { addressOn, credentialsIn } from '../rpc/call/credentials.ts';
+import type { InProcessTransport } from '../rpc/call/in-process.ts';
+import type { StartGate } from '../rpc/call/start-gate.ts';
+import type { DelegatedTask, PeerReports } from '../rpc/peer/peer-reports.ts';
+import type { WatchCalls } from '../rpc/watch/watch-service.ts';
+import type { Action } from '../state/auth/authorize.ts';
+import { explained } from '../state/auth/denial.ts';
+import { authorizeAtEntry } from '../state/auth/entry-rules.ts';
+import type { Caller } from '../state/model/caller.ts';
+import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.ts';
+import { leasesRenewedBy, locksOfClient, mayReadLock, searchLeases, searchLocks } from './console-search.ts';
+import { clientOfSession } from '../../common/client-name.ts';
+import * as layouts from '../../common/recipes/layouts.ts';
 
 export interface ConsoleSources {
   readonly name: string;

@@ -1,10 +1,10 @@
 /** Starts and ends the logins of the web console, and passes them to the other members. */
-import type { ConsoleDeps } from '../http/console/console-http.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import type { ConsoleTokens } from '../member/auth/console-tokens.js';
-import type { TokenSharing } from '../member/auth/token-sharing.js';
-import { credentialsIn, HERE } from '../rpc/call/credentials.js';
-import type { ConsoleSources } from './console-access.js';
+import type { ConsoleDeps } from '../http/console/console-http.ts';
+import { QuorateError } from '../lib/quorate-error.ts';
+import type { ConsoleTokens } from '../member/auth/console-tokens.ts';
+import type { TokenSharing } from '../member/auth/token-sharing.ts';
+import { credentialsIn, HERE } from '../rpc/call/credentials.ts';
+import type { ConsoleSources } from './console-access.ts';
 
 export function consoleLogin(
   { node, auth, gate }: Pick<ConsoleSources, 'node' | 'auth' | 'gate'>,

@@ -3,18 +3,18 @@
  * so they keep only their result and yield to the event loop after each slice. Permissions can change meanwhile, so
  * the result is authorized again.
  */
-import { clientNameIn, shortClientName } from '#common/client-name.js';
-import { isRestAlias } from '#common/lock-names.js';
-import type { ClientLock, LeaseSearch, LockSearch } from '../http/console/console-port.js';
-import { countLeading } from '../lib/binary-search.js';
-import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
-import { parseRenewerLabel } from '../lib/renewer-label.js';
-import { lockNames, visitInSlices } from '../member/sliced-scan.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { Caller } from '../state/model/caller.js';
-import { prefixKeyRange } from '../state/model/key-range.js';
-import type { StateMachine } from '../state/state-machine.js';
+import { clientNameIn, shortClientName } from '../../common/client-name.ts';
+import { isRestAlias } from '../../common/lock-names.ts';
+import type { ClientLock, LeaseSearch, LockSearch } from '../http/console/console-port.ts';
+import { countLeading } from '../lib/binary-search.ts';
+import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.ts';
+import type { Clock } from '../lib/clock.ts';
+import { parseRenewerLabel } from '../lib/renewer-label.ts';
+import { lockNames, visitInSlices } from '../member/sliced-scan.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import type { Caller } from '../state/model/caller.ts';
+import { prefixKeyRange } from '../state/model/key-range.ts';
+import type { StateMachine } from '../state/state-machine.ts';
 
 export interface SearchDeps {
   readonly node: Pick<RaftNode, 'machine' | 'timedLease'>;

@@ -1,15 +1,15 @@
 /** Connects the diagnosis service to the parts of the member that it reports on. */
-import { ownVersion } from '#common/platform/package-root.js';
-import { hasRootPassword, type ServerConfig } from '../config/config.js';
-import { memoryAdvisories } from '../host/heap-limit.js';
-import type { Advisory } from '../lib/advisory.js';
-import { isLoopback, isSecure } from '../lib/endpoint-url.js';
-import { AUTH_DISABLED } from '../member/auth/initial-root.js';
-import { NodeDiagnosis, type NodeDiagnosisDeps } from '../member/diagnosis/node-diagnosis.js';
-import type { PortCertificates } from './certificates.js';
-import type { NodeParts, ProcessParts } from './parts.js';
-import type { Maintenance } from './maintenance.js';
-import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
+import { ownVersion } from '../../common/platform/package-root.ts';
+import { hasRootPassword, type ServerConfig } from '../config/config.ts';
+import { memoryAdvisories } from '../host/heap-limit.ts';
+import type { Advisory } from '../lib/advisory.ts';
+import { isLoopback, isSecure } from '../lib/endpoint-url.ts';
+import { AUTH_DISABLED } from '../member/auth/initial-root.ts';
+import { NodeDiagnosis, type NodeDiagnosisDeps } from '../member/diagnosis/node-diagnosis.ts';
+import type { PortCertificates } from './certificates.ts';
+import type { NodeParts, ProcessParts } from './parts.ts';
+import type { Maintenance } from './maintenance.ts';
+import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.ts';
 
 /** `isEnablingAuth` is true while the member rejects clients until it has set the initial root password. */
 export function createDiagnosis(

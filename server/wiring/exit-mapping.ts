@@ -1,14 +1,14 @@
 /** Maps errors to exit reasons, and adds advice for the operator. */
-import { type ExitReason, FatalError } from '../host/exit-codes.js';
-import { HeapError } from '../lib/heap-account.js';
-import { NewerReleaseError } from '../lib/newer-release-error.js';
-import { messageOf } from '../lib/quorate-error.js';
-import type { Fatal } from '../node/fatal.js';
-import { ListenError } from '../rpc/listener/bind-all.js';
-import { EngineError } from '../storage/engine/engine.js';
-import { systemErrorCode } from '../storage/files.js';
-import { CertificateError } from '../tls/credentials.js';
-import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/storage-errors.js';
+import { type ExitReason, FatalError } from '../host/exit-codes.ts';
+import { HeapError } from '../lib/heap-account.ts';
+import { NewerReleaseError } from '../lib/newer-release-error.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import type { Fatal } from '../node/fatal.ts';
+import { ListenError } from '../rpc/listener/bind-all.ts';
+import { EngineError } from '../storage/engine/engine.ts';
+import { systemErrorCode } from '../storage/files.ts';
+import { CertificateError } from '../tls/credentials.ts';
+import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/storage-errors.ts';
 
 const LOCK_ADVICE =
   'A running process holds the lock, which ends with that process. Never delete the LOCK file: two processes would then destroy the data';

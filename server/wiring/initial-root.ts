@@ -1,10 +1,10 @@
 /** Builds the task that enables authentication in a new or restored cluster. */
-import { checkNewPassword, readRootPassword } from '../config/root-password.js';
-import { FatalError } from '../host/exit-codes.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { InitialRoot } from '../member/auth/initial-root.js';
-import { nodeSecrets } from '../secrets/node-secrets.js';
-import type { NodeParts, ProcessParts } from './parts.js';
+import { checkNewPassword, readRootPassword } from '../config/root-password.ts';
+import { FatalError } from '../host/exit-codes.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { InitialRoot } from '../member/auth/initial-root.ts';
+import { nodeSecrets } from '../secrets/node-secrets.ts';
+import type { NodeParts, ProcessParts } from './parts.ts';
 
 /** Returns undefined without an initial root password. Throws FatalError if the file has become unusable. */
 export function createInitialRoot({ clock, logger }: ProcessParts, parts: NodeParts): InitialRoot | undefined {

@@ -1,11 +1,11 @@
 /** Builds the background tasks that keep a member's history and space within their limits. */
-import { AutoCompaction } from '../member/maintenance/auto-compaction.js';
-import { AutoDefrag } from '../member/maintenance/auto-defrag.js';
-import { RevisionTimes } from '../member/maintenance/revision-times.js';
-import { RESOURCES, type DiskUsage } from '../member/maintenance/space.js';
-import { SpaceAlarm } from '../member/maintenance/space-alarm.js';
-import { RevisionTimesFile } from '../storage/data-dir/revision-times-file.js';
-import type { NodeParts, ProcessParts } from './parts.js';
+import { AutoCompaction } from '../member/maintenance/auto-compaction.ts';
+import { AutoDefrag } from '../member/maintenance/auto-defrag.ts';
+import { RevisionTimes } from '../member/maintenance/revision-times.ts';
+import { RESOURCES, type DiskUsage } from '../member/maintenance/space.ts';
+import { SpaceAlarm } from '../member/maintenance/space-alarm.ts';
+import { RevisionTimesFile } from '../storage/data-dir/revision-times-file.ts';
+import type { NodeParts, ProcessParts } from './parts.ts';
 
 export interface Maintenance {
   readonly space: SpaceAlarm;

@@ -1,20 +1,20 @@
-import type { ServerConfig } from '../config/config.js';
-import type { ProbeServer } from '../http/probe-server.js';
-import type { Advisory } from '../lib/advisory.js';
-import type { Clock } from '../lib/clock.js';
-import type { HeapAccount } from '../lib/heap-account.js';
-import type { Logger } from '../lib/logger.js';
-import type { Random } from '../lib/random.js';
-import type { ConsoleTokens } from '../member/auth/console-tokens.js';
-import type { TransportTap } from '../member/diagnosis/transport-tap.js';
-import type { KvMember } from '../member/kv-member.js';
-import type { MetricsPage } from '../metrics/metrics-page.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
-import type { Stats } from '../stats/stats.js';
-import type { DiskCalls } from '../storage/disk-calls.js';
-import type { MemberStore } from '../storage/member-store.js';
-import type { PortCertificates } from './certificates.js';
+import type { ServerConfig } from '../config/config.ts';
+import type { ProbeServer } from '../http/probe-server.ts';
+import type { Advisory } from '../lib/advisory.ts';
+import type { Clock } from '../lib/clock.ts';
+import type { HeapAccount } from '../lib/heap-account.ts';
+import type { Logger } from '../lib/logger.ts';
+import type { Random } from '../lib/random.ts';
+import type { ConsoleTokens } from '../member/auth/console-tokens.ts';
+import type { TransportTap } from '../member/diagnosis/transport-tap.ts';
+import type { KvMember } from '../member/kv-member.ts';
+import type { MetricsPage } from '../metrics/metrics-page.ts';
+import type { RaftNode } from '../node/raft-node.ts';
+import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.ts';
+import type { Stats } from '../stats/stats.ts';
+import type { DiskCalls } from '../storage/disk-calls.ts';
+import type { MemberStore } from '../storage/member-store.ts';
+import type { PortCertificates } from './certificates.ts';
 
 /** The parts of a member that exist before its data directory is opened. */
 export interface ProcessParts {

@@ -1,13 +1,13 @@
-import type { ServerConfig } from '../config/config.js';
-import { FatalError } from '../host/exit-codes.js';
-import type { Clock } from '../lib/clock.js';
-import { messageOf } from '../lib/quorate-error.js';
-import { ConsoleTokens } from '../member/auth/console-tokens.js';
-import { TokenExtensions } from '../member/auth/token-extensions.js';
-import { TokenSharing } from '../member/auth/token-sharing.js';
-import { type TokenScheme, Tokens } from '../member/auth/tokens.js';
-import { nodeSecrets } from '../secrets/node-secrets.js';
-import type { NodeParts, ProcessParts } from './parts.js';
+import type { ServerConfig } from '../config/config.ts';
+import { FatalError } from '../host/exit-codes.ts';
+import type { Clock } from '../lib/clock.ts';
+import { messageOf } from '../lib/quorate-error.ts';
+import { ConsoleTokens } from '../member/auth/console-tokens.ts';
+import { TokenExtensions } from '../member/auth/token-extensions.ts';
+import { TokenSharing } from '../member/auth/token-sharing.ts';
+import { type TokenScheme, Tokens } from '../member/auth/tokens.ts';
+import { nodeSecrets } from '../secrets/node-secrets.ts';
+import type { NodeParts, ProcessParts } from './parts.ts';
 
 /** Returns the configured token scheme (simple or JWT). Rejects with FatalError `badConfig` for an unusable JWT key. */
 export async function loadTokenScheme(config: ServerConfig, clock: Clock): Promise<ConsoleTokens> {
@@ -18,7 +18,7 @@ export async function loadTokenScheme(config: ServerConfig, clock: Clock): Promi
 async function configuredScheme({ authToken, authTokenTtlMs }: ServerConfig): Promise<TokenScheme> {
   if (authToken === 'simple') return new Tokens({ secrets: nodeSecrets, ttlMs: authTokenTtlMs });
   try {
-    return await (await import('../secrets/jwt-tokens.js')).jwtTokens(authToken);
+    return await (await import('../secrets/jwt-tokens.ts')).jwtTokens(authToken);
   } catch (error) {
     throw new FatalError('badConfig', `auth-token: ${messageOf(error)}`, { cause: error });
   }

@@ -1,18 +1,18 @@
 /** Connects the checks for stuck work to the lock statistics, the log, the event log and the peers. */
-import { itemId } from '#common/platform/item-id.js';
-import { scheduledJobStart as jobStart } from '#common/platform/scheduled-job-start.js';
-import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
-import type { RevisionTimes } from '../member/maintenance/revision-times.js';
-import { BlockedLocks } from '../member/work/blocked-locks.js';
-import { ExpiredRuns } from '../member/work/expired-runs.js';
-import { FailingWork } from '../member/work/failing-work.js';
-import { LostRuns } from '../member/work/lost-runs.js';
-import type { PieceState } from '../member/work/piece.js';
-import { ReportedWork } from '../member/work/reported-work.js';
-import { WorkMonitor } from '../member/work/work-monitor.js';
-import { WorkSetWatch } from '../member/work/work-set-watch.js';
-import { outcomeToWire } from '../rpc/admin/work-outcomes.js';
-import type { NodeParts, ProcessParts } from './parts.js';
+import { itemId } from '../../common/platform/item-id.ts';
+import { scheduledJobStart as jobStart } from '../../common/platform/scheduled-job-start.ts';
+import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.ts';
+import type { RevisionTimes } from '../member/maintenance/revision-times.ts';
+import { BlockedLocks } from '../member/work/blocked-locks.ts';
+import { ExpiredRuns } from '../member/work/expired-runs.ts';
+import { FailingWork } from '../member/work/failing-work.ts';
+import { LostRuns } from '../member/work/lost-runs.ts';
+import type { PieceState } from '../member/work/piece.ts';
+import { ReportedWork } from '../member/work/reported-work.ts';
+import { WorkMonitor } from '../member/work/work-monitor.ts';
+import { WorkSetWatch } from '../member/work/work-set-watch.ts';
+import { outcomeToWire } from '../rpc/admin/work-outcomes.ts';
+import type { NodeParts, ProcessParts } from './parts.ts';
 
 export function createWorkChecks(
   { page, clock }: ProcessParts,

@@ -1,9 +1,9 @@
 /** Tests the warnings and hints for common mistakes, and the logging of the application's errors. */
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { type Client, put, workSet } from '../../client/index.js';
-import { createWarningLogger, silentLogger } from '../../client/lib/logger.js';
-import { aborted, errorOf, never, startCluster } from './fixture.js';
+import { type Client, put, workSet } from '../../client/index.ts';
+import { createWarningLogger, silentLogger } from '../../client/lib/logger.ts';
+import { aborted, errorOf, never, startCluster } from './fixture.ts';
 
 const ANY = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
 

@@ -4,11 +4,11 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { CallContext } from '../../client/api/call-context.js';
-import { messageOf } from '../../client/core/quorate-error.js';
-import { put, QuorateError } from '../../client/index.js';
-import { errorOf, startCluster, startWithClients } from './fixture.js';
-import { noop, numberSchema } from './recipes/contract/row.js';
+import { CallContext } from '../../client/api/call-context.ts';
+import { messageOf } from '../../client/core/quorate-error.ts';
+import { put, QuorateError } from '../../client/index.ts';
+import { errorOf, startCluster, startWithClients } from './fixture.ts';
+import { noop, numberSchema } from './recipes/contract/row.ts';
 
 const loggerOf = (log: (...args: unknown[]) => unknown) => ({ debug: log, info: log, warn: log, error: log });
 const circular = <Value extends object>(value: Value): Value => Object.assign(value, { self: value });

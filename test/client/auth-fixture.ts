@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import type { Client } from '../../client/index.js';
+import type { Client } from '../../client/index.ts';
 
 export const ROOT = { namespace: 'app/', auth: { user: 'root', password: 'root' } };
 

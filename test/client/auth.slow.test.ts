@@ -1,14 +1,14 @@
 /** Tests authenticated clients on a cluster: changes to users and roles never fail a call that is still permitted. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { Client, ConnectOptions } from '../../client/index.js';
-import { cmp, get, isQuorateError, put } from '../../client/index.js';
-import { Logins } from '../../server/member/auth/logins.js';
-import type { AuthChange } from '../../server/state/model/command.js';
-import { MEMBER } from '../../server/state/model/caller.js';
-import { codeOf } from '../harness/error-codes.js';
-import type { ClusterOptions } from '../server/node/node-cluster.js';
-import { fileWith } from './auth-fixture.js';
-import { SdkCluster, SLOW_TICKS } from './sdk-cluster.js';
+import type { Client, ConnectOptions } from '../../client/index.ts';
+import { cmp, get, isQuorateError, put } from '../../client/index.ts';
+import { Logins } from '../../server/member/auth/logins.ts';
+import type { AuthChange } from '../../server/state/model/command.ts';
+import { MEMBER } from '../../server/state/model/caller.ts';
+import { codeOf } from '../harness/error-codes.ts';
+import type { ClusterOptions } from '../server/node/node-cluster.ts';
+import { fileWith } from './auth-fixture.ts';
+import { SdkCluster, SLOW_TICKS } from './sdk-cluster.ts';
 
 const OWN = { caller: MEMBER };
 /** Long enough for any auth token to expire. */

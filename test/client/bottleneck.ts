@@ -1,8 +1,8 @@
-import { ClientFrame } from '@quorate/proto/quorate/v1/session.js';
-import type { Client } from '../../client/index.js';
-import type { Transport } from '../../client/transport/transport.js';
-import type { TestCluster } from '../../testing/index.js';
-import { connectCustom, type CustomClientOptions, internalsOf } from './fixture-internals.js';
+import { ClientFrame } from '../../proto/gen/quorate/v1/session.ts';
+import type { Client } from '../../client/index.ts';
+import type { Transport } from '../../client/transport/transport.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import { connectCustom, type CustomClientOptions, internalsOf } from './fixture-internals.ts';
 
 /** One queue in front of a test cluster, which passes the session requests of all its clients at a limited rate. */
 export class Bottleneck {

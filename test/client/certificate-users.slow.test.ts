@@ -2,14 +2,14 @@
 import { ChannelCredentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { createConfig, startServer } from '../../server/index.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { Permission_Type } from '@quorate/proto/etcd/permission.js';
-import { Authority } from '../harness/certificates.js';
-import { codeOf } from '../harness/error-codes.js';
-import { callOn } from '../server/rpc/call-on.js';
+import { type Client, connect } from '../../client/index.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { AuthDefinition } from '../../proto/gen/etcd/auth.ts';
+import { Permission_Type } from '../../proto/gen/etcd/permission.ts';
+import { Authority } from '../harness/certificates.ts';
+import { codeOf } from '../harness/error-codes.ts';
+import { callOn } from '../server/rpc/call-on.ts';
 
 const authority = new Authority();
 let server: RunningServer;

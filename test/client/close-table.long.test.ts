@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../client/index.js';
-import { useMembers } from '../harness/etcd.js';
-import { numberSchema } from './recipes/contract/row.js';
-import { writeExample } from './run-examples.js';
+import { connect } from '../../client/index.ts';
+import { useMembers } from '../harness/etcd.ts';
+import { numberSchema } from './recipes/contract/row.ts';
+import { writeExample } from './run-examples.ts';
 
 const KEEP_OPEN = ['once', 'cron', 'node-cron', 'job', 'batch', 'partition'];
 const KINDS = ['request', 'semaphore', 'lead', 'nested', ...KEEP_OPEN];
@@ -21,9 +21,9 @@ describe.each(['a trace', 'no trace', 'OpenTelemetry'])('client.close in a real 
   beforeAll(async () => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-close-'));
     const code = (await readFile(new URL('close-table.service.ts', import.meta.url), 'utf8'))
-      .replace('../../client/index.js', 'quorate')
-      .replace('../../client/cron-index.js', 'quorate/cron')
-      .replace('../../client/integrations/otel/index.js', 'quorate/otel');
+      .replace('../../client/index.ts', 'quorate')
+      .replace('../../client/cron-index.ts', 'quorate/cron')
+      .replace('../../client/integrations/otel/index.ts', 'quorate/otel');
     service = join(folder, await writeExample(folder, { name: 'service', code, needsGrants: true }, ''));
     return () => rm(folder, { recursive: true, force: true });
   });

@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { schedule } from 'node-cron';
-import { clusterCron } from '../../client/cron-index.js';
-import { connect } from '../../client/index.js';
-import { instrument } from '../../client/integrations/otel/index.js';
+import { clusterCron } from '../../client/cron-index.ts';
+import { connect } from '../../client/index.ts';
+import { instrument } from '../../client/integrations/otel/index.ts';
 
 type Callback = (owner: { readonly stopSignal: AbortSignal }) => Promise<void>;
 

@@ -27,12 +27,12 @@ import {
   type Watch,
   type WorkSet,
   workSet,
-} from '../../client/index.js';
-import { clusterCron } from '../../client/cron-index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { type RunningServer, startServer } from '../../server/index.js';
-import { CountingClock } from './counting-clock.js';
-import { SilenceableTransport } from './silenceable-transport.js';
+} from '../../client/index.ts';
+import { clusterCron } from '../../client/cron-index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { type RunningServer, startServer } from '../../server/index.ts';
+import { CountingClock } from './counting-clock.ts';
+import { SilenceableTransport } from './silenceable-transport.ts';
 
 /** Sets up a method's preconditions, and returns a function that starts the method and settles when it ends. */
 type Row = (client: Client) => Begin | Promise<Begin>;

@@ -1,16 +1,16 @@
 /**
  * Tests the client against real Quorate and etcd processes. With etcd, only features that need sessions are missing.
  */
-import { AuthUserAddRequest, AuthUserGrantRoleRequest } from '@quorate/proto/etcd/auth.js';
-import { RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { AuthUserAddRequest, AuthUserGrantRoleRequest } from '../../proto/gen/etcd/auth.ts';
+import { RangeRequest } from '../../proto/gen/etcd/kv.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Client } from '../../client/client.js';
-import { cmp, del, get, put } from '../../client/api/txn.js';
-import { connect } from '../../client/connect.js';
-import { isQuorateError } from '../../client/core/quorate-error.js';
-import { FaultProxy } from '../harness/fault-proxy.js';
-import { requirePeer, startMember, useMembers } from '../harness/etcd.js';
-import { RawClient } from '../harness/raw-client.js';
+import type { Client } from '../../client/client.ts';
+import { cmp, del, get, put } from '../../client/api/txn.ts';
+import { connect } from '../../client/connect.ts';
+import { isQuorateError } from '../../client/core/quorate-error.ts';
+import { FaultProxy } from '../harness/fault-proxy.ts';
+import { requirePeer, startMember, useMembers } from '../harness/etcd.ts';
+import { RawClient } from '../harness/raw-client.ts';
 
 describe.each(['etcd 3.4', 'quorate'] as const)('the client against a 3-member cluster of %s', (program) => {
   if (!requirePeer(program)) return;

@@ -2,13 +2,13 @@
 import { mkdirSync, renameSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { buildSync } from 'esbuild';
-import { checkoutCache } from '../harness/cached-folder.js';
+import { checkoutCache } from '../harness/cached-folder.ts';
 
 /** The client locates the script of its renewal thread relative to this module. */
-const keeperUrl = new URL('../../client/dist/calls/renewer/worker-keeper.js', import.meta.url).href;
+const keeperUrl = new URL('../../client/calls/renewer/worker-keeper.ts', import.meta.url).href;
 const compiled = new Set<string>();
 
-/** Bundles a TypeScript program with the built client, and returns the path of the bundle. */
+/** Bundles a TypeScript program with the client, and returns the path of the bundle. */
 export function compileProgram(source: string): string {
   const program = join(checkoutCache, 'programs', `${relative(import.meta.dirname, source)}.mjs`);
   if (compiled.has(program)) return program;

@@ -5,12 +5,12 @@ import { createSecureServer, createServer as createHttp2Server } from 'node:http
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { Server as GrpcServer, ServerCredentials } from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
-import { connect, type ConnectOptions, type Logger, type QuorateError } from '../../client/index.js';
-import { systemClock } from '../../client/lib/clock.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { VirtualClock } from '../server/node/virtual-clock.js';
-import { CountingClock } from './counting-clock.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { connect, type ConnectOptions, type Logger, type QuorateError } from '../../client/index.ts';
+import { systemClock } from '../../client/lib/clock.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { VirtualClock } from '../server/node/virtual-clock.ts';
+import { CountingClock } from './counting-clock.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 const ends: (() => void)[] = [];
 afterEach(() => {

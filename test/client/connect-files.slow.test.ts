@@ -1,7 +1,7 @@
-import { AuthenticateRequest } from '@quorate/proto/etcd/auth.js';
+import { AuthenticateRequest } from '../../proto/gen/etcd/auth.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { connect, type Transport } from '../../client/index.js';
-import { fileWith } from './auth-fixture.js';
+import { connect, type Transport } from '../../client/index.ts';
+import { fileWith } from './auth-fixture.ts';
 
 it.each([
   ['a byte order mark', Buffer.from('\ufeffsecret\n')],

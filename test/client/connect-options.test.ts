@@ -1,8 +1,8 @@
 /** Tests that `connect`, `createClient` and `createAdmin` refuse contradictory settings. No socket is opened. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { withEnvironment } from '../../client/connect.js';
-import { connect, createAdmin, createClient } from '../../client/index.js';
-import { MemoryTransport } from '../../client/transport/memory-transport.js';
+import { withEnvironment } from '../../client/connect.ts';
+import { connect, createAdmin, createClient } from '../../client/index.ts';
+import { MemoryTransport } from '../../client/transport/memory-transport.ts';
 
 const transport = new MemoryTransport(new Map());
 const file = 'some.pem';

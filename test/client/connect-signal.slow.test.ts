@@ -1,9 +1,9 @@
 /** Tests `signal` options that are not an AbortSignal, which JavaScript callers can pass. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { orAborted, withTimeout } from '../../client/calls/waiting.js';
-import { connect, type ConnectOptions } from '../../client/index.js';
-import { systemClock } from '../../client/lib/clock.js';
-import { type RunningServer, startServer } from '../../server/index.js';
+import { orAborted, withTimeout } from '../../client/calls/waiting.ts';
+import { connect, type ConnectOptions } from '../../client/index.ts';
+import { systemClock } from '../../client/lib/clock.ts';
+import { type RunningServer, startServer } from '../../server/index.ts';
 
 let server: RunningServer;
 

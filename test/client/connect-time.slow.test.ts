@@ -1,7 +1,7 @@
 /** Tests the timeout error of `connect` on a virtual clock. */
 import { expect, it } from 'vitest';
-import { connect, type Connection, type Transport } from '../../client/index.js';
-import { VirtualClock } from '../server/node/virtual-clock.js';
+import { connect, type Connection, type Transport } from '../../client/index.ts';
+import { VirtualClock } from '../server/node/virtual-clock.ts';
 
 const ignore = (): void => undefined;
 

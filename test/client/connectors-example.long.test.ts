@@ -7,15 +7,15 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { connect, workSet } from '../../client/index.js';
-import { migrate, Tenant } from '../../examples/connectors/database.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { pack, unpackPackage } from '../harness/package.js';
-import { freePort } from '../harness/ports.js';
-import { startProcess } from '../harness/process.js';
-import { requireDatabase, useDatabase } from './integrations/fence/databases.js';
-import { openPool } from './integrations/fence/postgres-register.js';
-import { blocksOf } from './integrations/frameworks/programs.js';
+import { connect, workSet } from '../../client/index.ts';
+import { migrate, Tenant } from '../../examples/connectors/database.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { pack, unpackPackage } from '../harness/package.ts';
+import { freePort } from '../harness/ports.ts';
+import { startProcess } from '../harness/process.ts';
+import { requireDatabase, useDatabase } from './integrations/fence/databases.ts';
+import { openPool } from './integrations/fence/postgres-register.ts';
+import { blocksOf } from './integrations/frameworks/programs.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const example = join(root, 'examples/connectors');
@@ -34,7 +34,7 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
   });
   const runFailoverTest = () => {
     const [command = expect.unreachable()] = blocksOf('work-sets', 'connectors').filter((code) =>
-      code.startsWith('npx '),
+      code.startsWith('node '),
     );
     return promisify(execFile)('bash', ['--norc', '-ec', command], { cwd: project, env: environment() });
   };
@@ -42,12 +42,11 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
   beforeAll(async () => {
     project = await mkdtemp(join(tmpdir(), 'quorate-connectors-'));
     await unpackPackage(await pack(project), project);
-    for (const name of ['pg', 'tsx', 'zod']) {
+    for (const name of ['pg', 'zod']) {
       const path = join('node_modules', name);
       await rm(join(project, path), { force: true });
       await symlink(join(root, path), join(project, path));
     }
-    await symlink(join(root, 'node_modules/.bin'), join(project, 'node_modules/.bin'));
     await cp(example, project, { recursive: true });
   }, 600_000);
   afterAll(() => rm(project, { recursive: true }));
@@ -69,7 +68,7 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
   async function startApp(name: string) {
     const app = await startProcess({
       command: process.execPath,
-      args: ['--import', join(root, 'node_modules/tsx/dist/loader.mjs'), join(project, 'app.ts')],
+      args: [join(project, 'app.ts')],
       logFile: join(project, `${name}.log`),
       env: environment(),
     });

@@ -5,15 +5,15 @@ import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Pool } from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { startGateway } from '../../examples/connectors/gateway.js';
-import { startReports } from '../../examples/connectors/reports.js';
-import { runConnectors } from '../../examples/connectors/service.js';
-import { startWebhooks } from '../../examples/connectors/webhooks.js';
-import { startServer } from '../../server/index.js';
-import { freePort } from '../harness/ports.js';
-import { never, startCluster } from './fixture.js';
-import { blocksOf } from './integrations/frameworks/programs.js';
+import { type Client, connect } from '../../client/index.ts';
+import { startGateway } from '../../examples/connectors/gateway.ts';
+import { startReports } from '../../examples/connectors/reports.ts';
+import { runConnectors } from '../../examples/connectors/service.ts';
+import { startWebhooks } from '../../examples/connectors/webhooks.ts';
+import { startServer } from '../../server/index.ts';
+import { freePort } from '../harness/ports.ts';
+import { never, startCluster } from './fixture.ts';
+import { blocksOf } from './integrations/frameworks/programs.ts';
 
 const read = (file: string): string =>
   readFileSync(new URL(`../../examples/connectors/${file}`, import.meta.url), 'utf8');

@@ -1,5 +1,5 @@
 /** The system clock, plus the set of pending timers, so that tests can detect leaked timers. */
-import { type Clock, systemClock, type Timer } from '../../client/lib/clock.js';
+import { type Clock, systemClock, type Timer } from '../../client/lib/clock.ts';
 
 export class CountingClock implements Clock {
   readonly pending = new Set<Timer>();

@@ -3,10 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type MemberSpec, planMembers, requirePeer, startMember } from '../harness/etcd.js';
-import { type RunningProcess, startProcess } from '../harness/process.js';
+import { type MemberSpec, planMembers, requirePeer, startMember } from '../harness/etcd.ts';
+import { type RunningProcess, startProcess } from '../harness/process.ts';
 
-const client = resolve(import.meta.dirname, '../../client/dist/index.js');
+const client = resolve(import.meta.dirname, '../../dist/client/index.js');
 
 /** Starts `code` with a `client` for three members that are not running yet. */
 async function startEarly(options: object, code: string): Promise<[RunningProcess, readonly MemberSpec[]]> {

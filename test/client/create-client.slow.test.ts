@@ -1,6 +1,6 @@
 /** Tests `createClient` in virtual time, with a cluster that is down when the client is created. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { WAITING_MAX } from '../../client/calls/pending-calls.js';
+import { WAITING_MAX } from '../../client/calls/pending-calls.ts';
 import {
   type Client,
   cmp,
@@ -10,13 +10,13 @@ import {
   put,
   type Status,
   workSet,
-} from '../../client/index.js';
-import type { Clock, Timer } from '../../client/lib/clock.js';
-import type { TestCluster } from '../../testing/index.js';
-import { asEtcd } from './etcd-transport.js';
-import { aborted, errorOf, OUTAGE_MS, startCluster, waitFor } from './fixture.js';
-import { connectSettings } from './fixture-internals.js';
-import { numberSchema } from './recipes/contract/row.js';
+} from '../../client/index.ts';
+import type { Clock, Timer } from '../../client/lib/clock.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import { asEtcd } from './etcd-transport.ts';
+import { aborted, errorOf, OUTAGE_MS, startCluster, waitFor } from './fixture.ts';
+import { connectSettings } from './fixture-internals.ts';
+import { numberSchema } from './recipes/contract/row.ts';
 
 const ALICE = { user: 'alice', password: 'secret' } as const;
 

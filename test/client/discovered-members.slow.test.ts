@@ -1,10 +1,10 @@
 /** Tests that a client with one configured endpoint fails over to the advertised members, for all its features. */
 import { expect, it } from 'vitest';
-import type { Client } from '../../client/client.js';
-import { connect } from '../../client/index.js';
-import type { TestCluster } from '../../testing/index.js';
-import { startCluster } from './fixture.js';
-import { connectSettings } from './fixture-internals.js';
+import type { Client } from '../../client/client.ts';
+import { connect } from '../../client/index.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import { startCluster } from './fixture.ts';
+import { connectSettings } from './fixture-internals.ts';
 
 async function withoutItsMember(prepare: (client: Client) => Promise<void>): Promise<TestCluster> {
   const cluster = await startCluster({ members: 3, seed: 3 });

@@ -1,8 +1,8 @@
 /** Runs the TypeScript examples of the documentation against a Quorate member and against an etcd member. */
 import { describe, expect, it } from 'vitest';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { runnableBlocks } from './doc-blocks.js';
-import { expectExamplesToRun } from './run-examples.js';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { runnableBlocks } from './doc-blocks.ts';
+import { expectExamplesToRun } from './run-examples.ts';
 
 const blocks = await runnableBlocks();
 

@@ -2,9 +2,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { ConnectOptions, FileCredentials, PlainOptions, TlsOptions } from '../../client/index.js';
-import { errorReference } from '../../scripts/error-reference.js';
-import { markdownFiles, runnableBlocks } from './doc-blocks.js';
+import type { ConnectOptions, FileCredentials, PlainOptions, TlsOptions } from '../../client/index.ts';
+import { errorReference } from '../../scripts/error-reference.ts';
+import { markdownFiles, runnableBlocks } from './doc-blocks.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 

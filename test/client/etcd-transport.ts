@@ -1,4 +1,4 @@
-import type { CallStatus, Transport } from '../../client/transport/transport.js';
+import type { CallStatus, Transport } from '../../client/transport/transport.ts';
 
 const nothing = (): void => undefined;
 

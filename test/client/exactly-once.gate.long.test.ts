@@ -6,22 +6,22 @@
  * QUORATE_NIGHTLY=1 runs 40,000 puts on ten keys and 20,000 transactions, in a few minutes. The default is 3 % of that.
  */
 import { describe, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { seededRandom } from '../../server/lib/random.js';
-import { seed } from '../integration/e2e/subject.js';
-import { type Cluster, withCluster } from '../harness/cluster.js';
-import { requirePeer } from '../harness/etcd.js';
-import { FaultProxy } from '../harness/fault-proxy.js';
-import { ArmedFaults, type FaultKind } from '../harness/random-faults.js';
-import { checkHistory, type Verdict } from './exactly-once/checker.js';
-import { LeaderKills } from './exactly-once/leader-kills.js';
-import { openAccounts, runLoad, total } from './exactly-once/load.js';
-import { NaiveWriter } from './exactly-once/naive-writer.js';
-import { SdkWriter } from './exactly-once/sdk-writer.js';
-import { logOf, WatchedLog } from './exactly-once/watched-log.js';
-import type { WriteCall } from './exactly-once/write-call.js';
-import type { Writer } from './exactly-once/writer.js';
-import { isNightly } from '../harness/seed.js';
+import { connect } from '../../client/index.ts';
+import { seededRandom } from '../../server/lib/random.ts';
+import { seed } from '../integration/e2e/subject.ts';
+import { type Cluster, withCluster } from '../harness/cluster.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { FaultProxy } from '../harness/fault-proxy.ts';
+import { ArmedFaults, type FaultKind } from '../harness/random-faults.ts';
+import { checkHistory, type Verdict } from './exactly-once/checker.ts';
+import { LeaderKills } from './exactly-once/leader-kills.ts';
+import { openAccounts, runLoad, total } from './exactly-once/load.ts';
+import { NaiveWriter } from './exactly-once/naive-writer.ts';
+import { SdkWriter } from './exactly-once/sdk-writer.ts';
+import { logOf, WatchedLog } from './exactly-once/watched-log.ts';
+import type { WriteCall } from './exactly-once/write-call.ts';
+import type { Writer } from './exactly-once/writer.ts';
+import { isNightly } from '../harness/seed.ts';
 
 interface Size {
   readonly puts: number;

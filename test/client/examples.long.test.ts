@@ -2,20 +2,17 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
-import { connect } from '../../client/index.js';
-import { until } from '../harness/cluster.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { pack, unpackPackage } from '../harness/package.js';
-import { isNightly } from '../harness/seed.js';
+import { connect } from '../../client/index.ts';
+import { until } from '../harness/cluster.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { pack, unpackPackage } from '../harness/package.ts';
+import { isNightly } from '../harness/seed.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-example-project-'));
-const tsx = createRequire(import.meta.url).resolve('tsx');
 const WAIT_TIMEOUT_MS = 60_000;
 /** The TTL that the examples use. */
 const TTL_MS = 3_000;
@@ -27,8 +24,10 @@ class Program {
   readonly child: ChildProcess;
 
   constructor(file: string, name: string, endpoint: string) {
-    const args = [...(file.endsWith('.ts') ? ['--import', tsx] : []), file, name];
-    this.child = spawn(process.execPath, args, { cwd: project, env: { ...process.env, QUORATE_ENDPOINTS: endpoint } });
+    this.child = spawn(process.execPath, [file, name], {
+      cwd: project,
+      env: { ...process.env, QUORATE_ENDPOINTS: endpoint },
+    });
     this.child.stdout?.on('data', (chunk: Buffer) => {
       this.stdout += chunk.toString();
     });
@@ -76,12 +75,10 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   beforeAll(async () => {
     await unpackPackage(await pack(project), project);
     await cp(join(root, 'examples'), project, { recursive: true });
-    // One example runs through tsx, as examples/README.md describes. The others start faster when compiled once.
-    await build({ entryPoints: [join(project, '*.ts')], outdir: project, target: 'node26' });
   }, 600_000);
 
   it('migration-lock: one of five instances runs each migration, and all see the final schema', async (context) => {
-    const programs = start(context, 'migration-lock.js', ['a', 'b', 'c', 'd', 'e']);
+    const programs = start(context, 'migration-lock.ts', ['a', 'b', 'c', 'd', 'e']);
     for (const program of programs) expect(await program.ended()).toEqual({ code: 0, stderr: '' });
     const lines = programs.flatMap((program) => program.lines);
     const ran = lines.filter((line) => line.includes('runs: ')).map((line) => line.slice(3));
@@ -113,7 +110,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   });
 
   it('nightly-report: each report runs once, even after the reporting instance is killed', async (context) => {
-    const programs = start(context, 'nightly-report.js', ['a', 'b', 'c']);
+    const programs = start(context, 'nightly-report.ts', ['a', 'b', 'c']);
     const reported = /(\w) reports for (\S+), token \d+\n.*\n/s;
     const first = await Promise.race(programs.map((program) => program.untilPrinted(reported)));
     const dead = programs['abc'.indexOf(first[1] ?? '')];
@@ -128,7 +125,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   });
 
   it('two instances of the payment API charge only once per idempotency key, and share a rate limit', async (context) => {
-    const programs = start(context, 'http-api.js', ['a', 'b']);
+    const programs = start(context, 'http-api.ts', ['a', 'b']);
     const urls = await Promise.all(
       programs.map(async (program) => (await program.untilPrinted(/listens on (\S+)/))[1]),
     );
@@ -157,7 +154,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   it("leader-address: all instances see the leader's address, and the new one after a kill", {
     concurrent: false,
   }, async (context) => {
-    const programs = start(context, 'leader-address.js', ['a', 'b', 'c']);
+    const programs = start(context, 'leader-address.ts', ['a', 'b', 'c']);
     const seen = await Promise.all(programs.map((program) => program.untilPrinted(/sees (\S+), term (\d+)/)));
     expect(new Set(seen.map(([, address]) => address)).size).toBe(1);
     const answer = await (await fetch(seen[0]?.[1] ?? '')).text();
@@ -175,8 +172,8 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   });
 
   it('instances of a service list each other, and a stopped instance leaves the list', async (context) => {
-    const a = startOne(context, 'service-registry.js', 'a');
-    const b = startOne(context, 'service-registry.js', 'b');
+    const a = startOne(context, 'service-registry.ts', 'a');
+    const b = startOne(context, 'service-registry.ts', 'b');
     const [, address] = await a.untilPrinted(/^ready: a at \S+, b at (\S+)$/m);
     expect(await (await fetch(`http://${address}`)).text()).toBe('hello from b\n');
     expect(await b.stop()).toEqual({ code: 0, stderr: '' });
@@ -185,9 +182,9 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   });
 
   it('a second worker takes half of the partitions, and continues at their checkpoints', async (context) => {
-    const a = startOne(context, 'partitioned-worker.js', 'a');
+    const a = startOne(context, 'partitioned-worker.ts', 'a');
     await a.untilPrinted(/(starts.*){6}/s);
-    const b = startOne(context, 'partitioned-worker.js', 'b');
+    const b = startOne(context, 'partitioned-worker.ts', 'b');
     await Promise.all([a.untilPrinted(/(stops.*\n.*){3}/s), b.untilPrinted(/(starts.*\n.*){3}/s)]);
     const checkpoints = ({ stdout }: Program, verb: string): readonly string[] =>
       stdout.match(new RegExp(`(?<=${verb} partition )\\d at [1-9]\\d*`, 'g'))?.toSorted() ?? [];
@@ -197,7 +194,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   });
 
   it('two queue consumers complete each job once, and retry the jobs that fail', async (context) => {
-    const programs = start(context, 'job-queue.js', ['a', 'b']);
+    const programs = start(context, 'job-queue.ts', ['a', 'b']);
     const printed = (): readonly string[] => programs.flatMap(({ stdout }) => stdout.match(/(?<=invoice ).*/g) ?? []);
     await until('six invoices', WAIT_TIMEOUT_MS, async () => printed()[5]);
     const ends = await Promise.all(programs.map((program) => program.stop()));
@@ -208,9 +205,9 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   });
 
   it('outbox-relay: one instance publishes the messages, and its successor repeats none of them', async (context) => {
-    const a = startOne(context, 'outbox-relay.js', 'a');
+    const a = startOne(context, 'outbox-relay.ts', 'a');
     await a.untilPrinted(/order of a/);
-    const b = startOne(context, 'outbox-relay.js', 'b');
+    const b = startOne(context, 'outbox-relay.ts', 'b');
     await a.untilPrinted(/order of b/);
     expect(await a.stop()).toEqual({ code: 0, stderr: '' });
     const client = await connect(cluster().endpoints[0] ?? '');

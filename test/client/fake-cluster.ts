@@ -2,7 +2,7 @@
  * A fake cluster for tests of the session client. Its members share one store without Raft, implement sessions as
  * session.proto specifies, and support message latency and fault injection. It uses the generated protobuf code.
  */
-import { PutResponse, RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { PutResponse, RangeResponse } from '../../proto/gen/etcd/kv.ts';
 import {
   ClientFrame,
   Outcome,
@@ -11,9 +11,9 @@ import {
   type Request,
   type Requests,
   ServerFrame,
-} from '@quorate/proto/quorate/v1/session.js';
-import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '../../client/transport/transport.js';
-import type { Clock } from '../../client/lib/clock.js';
+} from '../../proto/gen/quorate/v1/session.ts';
+import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '../../client/transport/transport.ts';
+import type { Clock } from '../../client/lib/clock.ts';
 
 type ReplyBody = NonNullable<Reply['reply']>;
 
@@ -48,11 +48,10 @@ export class FakeCluster implements Transport {
   requestsInFlight = 4_096;
   sessionTtlMs = 300_000;
   #sessionId = 0n;
+  readonly clock: Clock;
 
-  constructor(
-    readonly clock: Clock,
-    addresses: readonly string[] = ['a:1', 'b:1', 'c:1'],
-  ) {
+  constructor(clock: Clock, addresses: readonly string[] = ['a:1', 'b:1', 'c:1']) {
+    this.clock = clock;
     for (const address of addresses) this.members.set(address, new FakeMember(this, address));
     this.leader = addresses[0] ?? '';
   }
@@ -146,11 +145,13 @@ export class FakeMember {
   /** Simulates a large response in transit: `bytesReceived` grows by this much per millisecond. */
   bytesPerMs = 0;
   fault: (request: Request) => Fault = () => undefined;
+  readonly cluster: FakeCluster;
+  readonly address: string;
 
-  constructor(
-    readonly cluster: FakeCluster,
-    readonly address: string,
-  ) {}
+  constructor(cluster: FakeCluster, address: string) {
+    this.cluster = cluster;
+    this.address = address;
+  }
 
   cut(): void {
     for (const stream of this.streams) stream.end(unavailable);

@@ -2,9 +2,9 @@
  * Tests that the client and an embedded member keep using real timers when an application's test installs fake ones.
  */
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig, type RunningServer, startServer } from '../../server/index.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { connect } from '../../client/index.ts';
+import { createConfig, type RunningServer, startServer } from '../../server/index.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 const TIMERS = ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'] as const;
 let server: RunningServer;

@@ -1,14 +1,14 @@
 /** Access to the internals of a `testCluster`, for the few checks and faults that `quorate/testing` does not offer. */
-import { AlarmRequest, AlarmRequest_AlarmAction, AlarmType } from '@quorate/proto/etcd/maintenance.js';
+import { AlarmRequest, AlarmRequest_AlarmAction, AlarmType } from '../../proto/gen/etcd/maintenance.ts';
 import { expect } from 'vitest';
-import { type Client, connect, type Logger } from '../../client/index.js';
-import type { Transport } from '../../client/transport/transport.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import type { VirtualCluster } from '../../testing/cluster.js';
-import type { TestCluster } from '../../testing/index.js';
-import type { Serving } from '../../testing/member-host.js';
-import { streamOf, withSeededIds } from '../../testing/virtual/draws.js';
-import { clockOf } from '../../testing/virtual/process.js';
+import { type Client, connect, type Logger } from '../../client/index.ts';
+import type { Transport } from '../../client/transport/transport.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import type { VirtualCluster } from '../../testing/cluster.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import type { Serving } from '../../testing/member-host.ts';
+import { streamOf, withSeededIds } from '../../testing/virtual/draws.ts';
+import { clockOf } from '../../testing/virtual/process.ts';
 
 export const internalsOf = (cluster: TestCluster): VirtualCluster => cluster as VirtualCluster;
 

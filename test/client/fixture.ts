@@ -9,8 +9,8 @@
  * await cluster.advanceUntil(other.mutex('m').acquire());
  */
 import { onTestFinished } from 'vitest';
-import { type TestCluster, type TestClusterOptions, testCluster } from '../../testing/index.js';
-import { isNightly } from '../harness/seed.js';
+import { type TestCluster, type TestClusterOptions, testCluster } from '../../testing/index.ts';
+import { isNightly } from '../harness/seed.ts';
 
 /** Longer than every lease, session and timeout. A simulated hour takes seconds, so only `npm run test:nightly` waits that long. */
 export const OUTAGE_MS = isNightly ? 3_600_000 : 400_000;

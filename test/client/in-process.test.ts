@@ -2,8 +2,8 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, cmp, connect, get, put, type StandardSchema } from '../../client/index.js';
-import { type RunningServer, startServer } from '../../server/index.js';
+import { type Client, cmp, connect, get, put, type StandardSchema } from '../../client/index.ts';
+import { type RunningServer, startServer } from '../../server/index.ts';
 
 describe('a client of an in-process member', () => {
   let server: RunningServer;

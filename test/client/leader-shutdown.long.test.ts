@@ -5,8 +5,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { useMembers } from '../harness/etcd.js';
-import { writeExample } from './run-examples.js';
+import { useMembers } from '../harness/etcd.ts';
+import { writeExample } from './run-examples.ts';
 
 const code = `
 import { setTimeout as delay } from 'node:timers/promises';

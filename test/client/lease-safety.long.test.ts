@@ -7,15 +7,15 @@
  * minutes), and QUORATE_SEED the seed.
  */
 import { describe, expect, it } from 'vitest';
-import { monotonicMs } from '../harness/monotonic.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { type PolicyName, policyNames } from './lease-safety/lease-policies.js';
-import { drawFaultPlan } from './lease-safety/fault-plan.js';
-import { HolderProcess } from './lease-safety/holder-process.js';
-import { checkRound, LATE_ITERATIONS_MAX, type Verdict } from './lease-safety/checker.js';
-import { LeaseObserver } from './lease-safety/lease-observer.js';
-import { seededRandom } from '../../server/lib/random.js';
-import { firstSeed, runs } from '../harness/seed.js';
+import { monotonicMs } from '../harness/monotonic.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { type PolicyName, policyNames } from './lease-safety/lease-policies.ts';
+import { drawFaultPlan } from './lease-safety/fault-plan.ts';
+import { HolderProcess } from './lease-safety/holder-process.ts';
+import { checkRound, LATE_ITERATIONS_MAX, type Verdict } from './lease-safety/checker.ts';
+import { LeaseObserver } from './lease-safety/lease-observer.ts';
+import { seededRandom } from '../../server/lib/random.ts';
+import { firstSeed, runs } from '../harness/seed.ts';
 
 const TRIALS = runs({ always: 64, nightly: 512 });
 const SEED = firstSeed();

@@ -1,10 +1,10 @@
 /** Tests that the client estimates the member's wall-clock time, even if its own wall clock is wrong. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { connect } from '../../client/index.js';
-import { MemberTime } from '../../client/core/member-time.js';
-import { systemClock } from '../../client/lib/clock.js';
-import { startServer } from '../../server/index.js';
-import { systemClock as memberClock } from '../../server/lib/clock.js';
+import { connect } from '../../client/index.ts';
+import { MemberTime } from '../../client/core/member-time.ts';
+import { systemClock } from '../../client/lib/clock.ts';
+import { startServer } from '../../server/index.ts';
+import { systemClock as memberClock } from '../../server/lib/clock.ts';
 
 const DAY_MS = 86_400_000;
 

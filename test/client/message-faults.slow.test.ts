@@ -1,10 +1,10 @@
 /** Tests the client's guarantees on a virtual clock, while leaders crash and connections break. */
 import { describe, expect, it } from 'vitest';
-import { type Client, cmp, isQuorateError, put, type QuorateError, type WatchBatch } from '../../client/index.js';
-import { type Random, seededRandom } from '../../server/lib/random.js';
-import type { ClusterOptions } from '../server/node/node-cluster.js';
-import { SdkCluster, SLOW_TICKS } from './sdk-cluster.js';
-import { runs } from '../harness/seed.js';
+import { type Client, cmp, isQuorateError, put, type QuorateError, type WatchBatch } from '../../client/index.ts';
+import { type Random, seededRandom } from '../../server/lib/random.ts';
+import type { ClusterOptions } from '../server/node/node-cluster.ts';
+import { SdkCluster, SLOW_TICKS } from './sdk-cluster.ts';
+import { runs } from '../harness/seed.ts';
 
 /** The tests use virtual time, but need a long real timeout on a busy machine. */
 const longTimeout = { timeout: 120_000 };

@@ -1,5 +1,5 @@
 import { tracingChannel } from 'node:diagnostics_channel';
-import type { RequestTrace } from '../../client/index.js';
+import type { RequestTrace } from '../../client/index.ts';
 
 /** Resolves after the next request of this kind in this process has completed and its caller has resumed. */
 export function nextResponse(kind: RequestTrace['kind']): Promise<void> {

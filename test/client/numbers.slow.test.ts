@@ -1,8 +1,8 @@
 /** Tests numeric arguments: invalid ones are rejected with their value in the message, and very large ones work. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
+import { type Client, connect } from '../../client/index.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
 
 let server: RunningServer;
 let client: Client;

@@ -1,10 +1,9 @@
 /** Tests `outageGrace` with real members: in the renewer thread, and with etcd. */
-import { resolve } from 'node:path';
 import { describe, it, vi } from 'vitest';
-import type * as Sdk from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { withCluster } from '../harness/cluster.js';
-import { requirePeer } from '../harness/etcd.js';
+import { connect, whenHeld } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { withCluster } from '../harness/cluster.ts';
+import { requirePeer } from '../harness/etcd.ts';
 
 describe.runIf(requirePeer('etcd 3.4', 'quorate')).concurrent('a lease with outageGrace', () => {
   it.for([
@@ -15,10 +14,6 @@ describe.runIf(requirePeer('etcd 3.4', 'quorate')).concurrent('a lease with outa
     'outlasts a restart of $program with the renewer $leaseRenewer',
     { timeout: 600_000 },
     async ({ program, leaseRenewer, warnings }, { expect }) => {
-      // Only the build has the script of the renewer thread.
-      const { connect, whenHeld }: typeof Sdk = await import(
-        resolve(import.meta.dirname, '../../client/dist/index.js')
-      );
       await withCluster({ program }, async (cluster) => {
         const stop = () => Promise.all(cluster.members.map((member) => (member.kill(), member.exited())));
         const start = () => Promise.all(cluster.members.map((member) => member.start()));

@@ -1,12 +1,12 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { type Client, put, type QuorateError } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import type { TestCluster } from '../../testing/index.js';
-import { Bottleneck } from './bottleneck.js';
-import { advanceExactly } from './fixture-internals.js';
-import { startCluster } from './fixture.js';
+import { type Client, put, type QuorateError } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import { Bottleneck } from './bottleneck.ts';
+import { advanceExactly } from './fixture-internals.ts';
+import { startCluster } from './fixture.ts';
 
 const REQUESTS_PER_SECOND = 1_200;
 const TICK_MS = 10;

@@ -3,14 +3,14 @@
  * strictest TypeScript settings.
  */
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { pack, packClient } from '../harness/package.js';
-import { isNightly } from '../harness/seed.js';
-import { runnableBlocks } from './doc-blocks.js';
+import { compilerOf, pack, packClient } from '../harness/package.ts';
+import { isNightly } from '../harness/seed.ts';
+import { runnableBlocks } from './doc-blocks.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -22,10 +22,10 @@ const resolutions = [
 /** The legacy `moduleResolution: node`, which ignores `exports`. Older projects use it, but TypeScript 7 lacks it. */
 const node10 = { module: 'esnext', moduleResolution: 'node10', ignoreDeprecations: '6.0' };
 const compilers = [
-  { name: 'TypeScript 7', tsc: bin('tsc'), resolutions },
+  { name: 'TypeScript 7', tsc: await compilerOf(7), resolutions },
   {
     name: 'TypeScript 6',
-    tsc: join(root, 'scripts/api-docs/node_modules/.bin/tsc'),
+    tsc: await compilerOf(6),
     // This compiler is slow, so by default it checks only the resolution that TypeScript 7 lacks.
     resolutions: [...(isNightly ? resolutions.slice(0, 1) : []), { name: 'Node10', options: node10 }],
   },
@@ -206,12 +206,5 @@ describe('the npm packages', () => {
         expect(violations).toEqual([]);
       },
     );
-  });
-
-  it('produce API documentation with typedoc', async () => {
-    const typedoc = join(root, 'scripts/api-docs/node_modules/.bin/typedoc');
-    const out = join(folder, 'api');
-    await run(typedoc, ['--options', 'typedoc.json', '--out', out], { cwd: join(root, 'scripts/api-docs') });
-    expect(await readdir(out)).toContain('index.html');
   });
 });

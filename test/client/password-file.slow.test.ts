@@ -2,10 +2,10 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Credentials, connect, createAdmin } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { enableAuth, fileWith, ROOT } from './auth-fixture.js';
-import { aborted, errorOf, startCluster } from './fixture.js';
+import { type Credentials, connect, createAdmin } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { enableAuth, fileWith, ROOT } from './auth-fixture.ts';
+import { aborted, errorOf, startCluster } from './fixture.ts';
 
 const NUMBERS = { value: z.number() };
 

@@ -7,16 +7,16 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import type { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type Client, isLive } from '../../client/index.js';
-import { startPayouts, type Transfer } from '../../examples/payouts/service.js';
-import { linkCommands, pack, unpackPackage } from '../harness/package.js';
-import { freePorts } from '../harness/ports.js';
-import { startProcess } from '../harness/process.js';
-import { type Shell, startShell } from '../harness/shell.js';
-import { aborted, never, startCluster, startWithClients } from './fixture.js';
-import { requireDatabase, useDatabase } from './integrations/fence/databases.js';
-import { openPool } from './integrations/fence/postgres-register.js';
-import { blocksOf as guideBlocks } from './integrations/frameworks/programs.js';
+import { type Client, isLive } from '../../client/index.ts';
+import { startPayouts, type Transfer } from '../../examples/payouts/service.ts';
+import { linkCommands, pack, unpackPackage } from '../harness/package.ts';
+import { freePorts } from '../harness/ports.ts';
+import { startProcess } from '../harness/process.ts';
+import { type Shell, startShell } from '../harness/shell.ts';
+import { aborted, never, startCluster, startWithClients } from './fixture.ts';
+import { requireDatabase, useDatabase } from './integrations/fence/databases.ts';
+import { openPool } from './integrations/fence/postgres-register.ts';
+import { blocksOf as guideBlocks } from './integrations/frameworks/programs.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const example = join(root, 'examples/payouts');
@@ -144,7 +144,7 @@ describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
     await pool.query('CREATE ROLE app LOGIN; ALTER DATABASE postgres OWNER TO app');
     await unpackPackage(await pack(project), project);
     await linkCommands(project);
-    for (const path of ['node_modules/pg', 'node_modules/tsx']) await symlink(join(root, path), join(project, path));
+    await symlink(join(root, 'node_modules/pg'), join(project, 'node_modules/pg'));
     for (const file of FILES) {
       const source = withFreePorts(await readFile(join(example, file), 'utf8'));
       // On a busy machine, a request can need more than the 4 s that the example's shutdown allows.

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { seededRandom } from '../../server/lib/random.js';
-import type { TestCluster } from '../../testing/index.js';
-import { startCluster, startWithClients } from './fixture.js';
-import { connectSettings } from './fixture-internals.js';
+import { type Client, connect } from '../../client/index.ts';
+import { seededRandom } from '../../server/lib/random.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import { startCluster, startWithClients } from './fixture.ts';
+import { connectSettings } from './fixture-internals.ts';
 
 async function startWithConstantRandom(): Promise<{ cluster: TestCluster; a: Client; b: Client }> {
   const cluster = await startCluster();

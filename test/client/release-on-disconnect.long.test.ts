@@ -7,19 +7,19 @@ import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type * as Sdk from '../../client/index.js';
-import { type Client, connect, type ConnectOptions } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { Authority } from '../harness/certificates.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { type Cluster, withCluster } from '../harness/cluster.js';
-import { requirePeer } from '../harness/etcd.js';
-import { FaultProxy } from '../harness/fault-proxy.js';
-import { isNightly, runs } from '../harness/seed.js';
+import type * as Sdk from '../../client/index.ts';
+import { type Client, connect, type ConnectOptions } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { Authority } from '../harness/certificates.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { type Cluster, withCluster } from '../harness/cluster.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { FaultProxy } from '../harness/fault-proxy.ts';
+import { isNightly, runs } from '../harness/seed.ts';
 
 const TTL_MS = 3_600_000;
 /** Only the built client can start the renewer thread. */
-const BUILT_CLIENT = resolve(import.meta.dirname, '../../client/dist/index.js');
+const BUILT_CLIENT = resolve(import.meta.dirname, '../../dist/client/index.js');
 /** Acquires a lock, waits for the two renewals that bind its lease, and exits with code 3 when it loses the lock. */
 const HOLDER = `
   const { endpoints, options, name, grace, outageGrace } = JSON.parse(process.argv[1]);

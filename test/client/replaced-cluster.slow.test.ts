@@ -8,14 +8,14 @@ import {
   revision,
   type Status,
   type WatchBatch,
-} from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { type InProcessMember, MemoryTransport } from '../../client/transport/memory-transport.js';
-import { type RunningServer, startServer } from '../../server/index.js';
-import { encodeMessage } from '../../server/rpc/framing/codec.js';
-import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { Permission_Type } from '@quorate/proto/etcd/permission.js';
+} from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { type InProcessMember, MemoryTransport } from '../../client/transport/memory-transport.ts';
+import { type RunningServer, startServer } from '../../server/index.ts';
+import { encodeMessage } from '../../server/rpc/framing/codec.ts';
+import type { UnaryMethod } from '../../server/rpc/call/unary-calls.ts';
+import { AuthDefinition } from '../../proto/gen/etcd/auth.ts';
+import { Permission_Type } from '../../proto/gen/etcd/permission.ts';
 
 const KEYS = 5;
 

@@ -1,7 +1,7 @@
 /** Tests that an oversized request fails with its size and the limit, without affecting other requests. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { createConfig, type RunningServer, startServer } from '../../server/index.js';
+import { type Client, connect } from '../../client/index.ts';
+import { createConfig, type RunningServer, startServer } from '../../server/index.ts';
 
 const LIMIT = 1_572_864;
 

@@ -6,14 +6,14 @@ import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import type * as Sdk from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { withCluster } from '../harness/cluster.js';
-import { quickStartArgs, quorateMain, requirePeer } from '../harness/etcd.js';
-import { freePorts } from '../harness/ports.js';
-import { type RunningProcess, startProcess } from '../harness/process.js';
-import { enableAuth, fileWith, ROOT } from './auth-fixture.js';
-import { aborted } from './fixture.js';
+import type * as Sdk from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { withCluster } from '../harness/cluster.ts';
+import { quickStartArgs, quorateMain, requirePeer } from '../harness/etcd.ts';
+import { freePorts } from '../harness/ports.ts';
+import { type RunningProcess, startProcess } from '../harness/process.ts';
+import { enableAuth, fileWith, ROOT } from './auth-fixture.ts';
+import { aborted } from './fixture.ts';
 
 const repository = resolve(import.meta.dirname, '../..');
 // The renewer thread needs the built package.

@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, type ConnectOptions, type Grant, put } from '../../client/index.js';
-import type { VirtualCluster } from '../../testing/cluster.js';
-import { waitFor } from './fixture.js';
-import { ROUND_TRIP_MS, startSlowNetwork } from './slow-network.js';
+import { type Client, type ConnectOptions, type Grant, put } from '../../client/index.ts';
+import type { VirtualCluster } from '../../testing/cluster.ts';
+import { waitFor } from './fixture.ts';
+import { ROUND_TRIP_MS, startSlowNetwork } from './slow-network.ts';
 
 interface Setup {
   readonly cluster: VirtualCluster;

@@ -7,20 +7,19 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { expect, onTestFinished } from 'vitest';
-import type { DocBlock } from './doc-blocks.js';
+import type { DocBlock } from './doc-blocks.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
-const client = join(root, 'client/dist/index.js');
-const server = join(root, 'server/dist/index.js');
+const client = join(root, 'dist/client/index.js');
+const server = join(root, 'dist/server/index.js');
 const builtModules: Readonly<Record<string, string>> = {
   quorate: client,
   '@quorate/client': client,
   'quorate/server': server,
-  '@quorate/server': server,
   'quorate/testing': join(root, 'dist/testing/index.js'),
-  'quorate/cron': join(root, 'client/dist/cron-index.js'),
-  'quorate/otel': join(root, 'client/dist/integrations/otel/index.js'),
+  'quorate/cron': join(root, 'dist/client/cron-index.js'),
+  'quorate/otel': join(root, 'dist/client/integrations/otel/index.js'),
   'quorate/proto/etcd/lease': join(root, 'dist/proto/etcd/lease.js'),
   'quorate/proto/etcd/watch': join(root, 'dist/proto/etcd/watch.js'),
   '@grpc/grpc-js': fileURLToPath(import.meta.resolve('@grpc/grpc-js')),

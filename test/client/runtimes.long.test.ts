@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { useMembers } from '../harness/etcd.js';
-import { downloadPackage } from '../harness/node-release.js';
-import { installPackage, packClient } from '../harness/package.js';
-import { needsNightly } from '../harness/requirements.js';
+import { useMembers } from '../harness/etcd.ts';
+import { downloadPackage } from '../harness/node-release.ts';
+import { installPackage, packClient } from '../harness/package.ts';
+import { needsNightly } from '../harness/requirements.ts';
 
 const runtimes = [
   { spec: '@oven/bun-linux-x64@1.5.0', program: 'bin/bun', args: ['--no-install'] },

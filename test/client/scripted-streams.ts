@@ -1,22 +1,23 @@
 /** A fake stream on which the test plays the member: it inspects the sent messages and supplies the responses. */
-import { ConnectionManager } from '../../client/calls/failover/connection-manager.js';
-import { MemberRotation } from '../../client/core/member-rotation.js';
-import type { Clock } from '../../client/lib/clock.js';
-import type { Random } from '../../client/lib/random.js';
-import type { CallStatus, Connection, Metadata, Stream, StreamHandler } from '../../client/transport/transport.js';
+import { ConnectionManager } from '../../client/calls/failover/connection-manager.ts';
+import { MemberRotation } from '../../client/core/member-rotation.ts';
+import type { Clock } from '../../client/lib/clock.ts';
+import type { Random } from '../../client/lib/random.ts';
+import type { CallStatus, Connection, Metadata, Stream, StreamHandler } from '../../client/transport/transport.ts';
 
 export class ScriptedStream implements Stream {
   readonly sent: Uint8Array[] = [];
   isPaused = false;
   isOver = false;
   readonly #handler: StreamHandler;
+  readonly member: string;
+  readonly method: string;
+  readonly metadata: Metadata;
 
-  constructor(
-    readonly member: string,
-    readonly method: string,
-    readonly metadata: Metadata,
-    handler: StreamHandler,
-  ) {
+  constructor(member: string, method: string, metadata: Metadata, handler: StreamHandler) {
+    this.member = member;
+    this.method = method;
+    this.metadata = metadata;
     this.#handler = handler;
   }
 

@@ -3,16 +3,16 @@
  * a heap limit, a slow disk, faults of single messages, or direct calls of a member's
  * services. All other SDK tests on virtual time use fixture.ts.
  */
-import { type Client, type ConnectOptions, connect, type WithPasswordFile } from '../../client/index.js';
-import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '../../client/transport/transport.js';
-import { seededRandom } from '../../server/lib/random.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import { RequestLimiter } from '../../server/rpc/call/request-limiter.js';
-import { registerClientServices } from '../../server/rpc/client-services.js';
-import { InProcessServer } from '../../server/rpc/call/in-process.js';
-import { withSeededIds } from '../../testing/virtual/draws.js';
-import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from '../server/node/node-cluster.js';
-import type { VirtualClock } from '../server/node/virtual-clock.js';
+import { type Client, type ConnectOptions, connect, type WithPasswordFile } from '../../client/index.ts';
+import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '../../client/transport/transport.ts';
+import { seededRandom } from '../../server/lib/random.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import { RequestLimiter } from '../../server/rpc/call/request-limiter.ts';
+import { registerClientServices } from '../../server/rpc/client-services.ts';
+import { InProcessServer } from '../../server/rpc/call/in-process.ts';
+import { withSeededIds } from '../../testing/virtual/draws.ts';
+import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from '../server/node/node-cluster.ts';
+import type { VirtualClock } from '../server/node/virtual-clock.ts';
 
 const LOST: CallStatus = { name: 'UNAVAILABLE', text: 'connection lost', wasSent: true };
 const REFUSED: CallStatus = { name: 'UNAVAILABLE', text: 'nobody listens', wasSent: false };

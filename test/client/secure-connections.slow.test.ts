@@ -2,11 +2,11 @@
 import { copyFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect, type ConnectOptions, createClient, type QuorateError } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { GrpcTransport } from '../../client/transport/grpc-transport.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { Authority, type Issued } from '../harness/certificates.js';
+import { type Client, connect, type ConnectOptions, createClient, type QuorateError } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { GrpcTransport } from '../../client/transport/grpc-transport.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { Authority, type Issued } from '../harness/certificates.ts';
 
 let authority: Authority;
 let member: Issued;

@@ -1,9 +1,9 @@
 /** Tests that `session` reads include everything the client has seen through a lock, a watch or an election. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { leaseIdFrom } from '../../client/core/ids.js';
-import { type Client, connect } from '../../client/index.js';
-import type { Grant } from '../../client/recipes/locks/grant.js';
-import { type RunningServer, startServer } from '../../server/index.js';
+import { leaseIdFrom } from '../../client/core/ids.ts';
+import { type Client, connect } from '../../client/index.ts';
+import type { Grant } from '../../client/recipes/locks/grant.ts';
+import { type RunningServer, startServer } from '../../server/index.ts';
 
 let server: RunningServer;
 let first: Client;

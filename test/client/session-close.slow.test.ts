@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { connect } from '../../client/index.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 it("client.close ends its session and frees the server's cached replies", async () => {
   const server = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }));

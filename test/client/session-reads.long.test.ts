@@ -6,16 +6,16 @@
  * QUORATE_NIGHTLY=1 runs 1,000,000 reads, in a few minutes. The default is 20,000.
  */
 import { describe, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { seededRandom } from '../../server/lib/random.js';
-import { seed } from '../integration/e2e/subject.js';
-import { type Cluster, withCluster } from '../harness/cluster.js';
-import { DelayedLinks } from '../harness/delayed-links.js';
-import { requirePeer } from '../harness/etcd.js';
-import { CountingTransport, type ReadCounts } from './reads/counting-transport.js';
-import { type LagCounts, LaggingMembers } from './reads/lagging-members.js';
-import { type Broken, violationsOf, ReadingClient, type ReadKind } from './reads/reading-client.js';
-import { isNightly } from '../harness/seed.js';
+import { connect } from '../../client/index.ts';
+import { seededRandom } from '../../server/lib/random.ts';
+import { seed } from '../integration/e2e/subject.ts';
+import { type Cluster, withCluster } from '../harness/cluster.ts';
+import { DelayedLinks } from '../harness/delayed-links.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { CountingTransport, type ReadCounts } from './reads/counting-transport.ts';
+import { type LagCounts, LaggingMembers } from './reads/lagging-members.ts';
+import { type Broken, violationsOf, ReadingClient, type ReadKind } from './reads/reading-client.ts';
+import { isNightly } from '../harness/seed.ts';
 
 const readsMin = isNightly ? 1_000_000 : 20_000;
 /** The minimum number of reads that each member must serve. */

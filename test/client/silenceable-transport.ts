@@ -1,6 +1,6 @@
 /** An in-process transport that tracks unfinished calls, and that a test can mute. */
-import { type InProcessMember, MemoryTransport } from '../../client/transport/memory-transport.js';
-import type { Connection, Transport } from '../../client/transport/transport.js';
+import { type InProcessMember, MemoryTransport } from '../../client/transport/memory-transport.ts';
+import type { Connection, Transport } from '../../client/transport/transport.ts';
 
 export class SilenceableTransport implements Transport {
   /** The calls and streams that have not ended. */

@@ -1,13 +1,13 @@
 /** A test cluster with a fixed delay on its links, so that elapsed virtual time counts sequential round trips. */
 import { onTestFinished, vi } from 'vitest';
-import { type Client, type Clock, connect, type ConnectOptions } from '../../client/index.js';
-import type { Transport } from '../../client/transport/transport.js';
-import { seededRandom } from '../../server/lib/random.js';
-import type { VirtualCluster } from '../../testing/cluster.js';
-import { VirtualNetwork } from '../../testing/virtual/network.js';
-import { clockOf } from '../../testing/virtual/process.js';
-import { withSeededIds } from '../../testing/virtual/draws.js';
-import { startCluster } from './fixture.js';
+import { type Client, type Clock, connect, type ConnectOptions } from '../../client/index.ts';
+import type { Transport } from '../../client/transport/transport.ts';
+import { seededRandom } from '../../server/lib/random.ts';
+import type { VirtualCluster } from '../../testing/cluster.ts';
+import { VirtualNetwork } from '../../testing/virtual/network.ts';
+import { clockOf } from '../../testing/virtual/process.ts';
+import { withSeededIds } from '../../testing/virtual/draws.ts';
+import { startCluster } from './fixture.ts';
 
 /** Far above the test cluster's own latencies, and below every timeout of the SDK. */
 export const ROUND_TRIP_MS = 160;

@@ -1,7 +1,7 @@
 /** Tests a member and its clients on a TestClock, which skips hours instantly and makes runs deterministic. */
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { startServer, TestClock } from '../../server/index.js';
+import { type Client, connect } from '../../client/index.ts';
+import { startServer, TestClock } from '../../server/index.ts';
 
 const LONG_MS = 600_000;
 

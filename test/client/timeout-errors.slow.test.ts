@@ -9,13 +9,13 @@ import {
   type Revision,
   whenHeld,
   workSet,
-} from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import type { TestCluster } from '../../testing/index.js';
-import { enableAuth, fileWith, ROOT } from './auth-fixture.js';
-import { asEtcd } from './etcd-transport.js';
-import { connectCustom, connectSettings } from './fixture-internals.js';
-import { errorOf, never, startCluster, startWithClients, waitFor } from './fixture.js';
+} from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import { enableAuth, fileWith, ROOT } from './auth-fixture.ts';
+import { asEtcd } from './etcd-transport.ts';
+import { connectCustom, connectSettings } from './fixture-internals.ts';
+import { errorOf, never, startCluster, startWithClients, waitFor } from './fixture.ts';
 
 const ANY = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
 const limit = { timeout: 700 };

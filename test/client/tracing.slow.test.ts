@@ -3,8 +3,8 @@ import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { CallerEvent } from '../../client/calls/caller.js';
-import type { LeaseEvent } from '../../client/api/lease-event.js';
+import type { CallerEvent } from '../../client/calls/caller.ts';
+import type { LeaseEvent } from '../../client/api/lease-event.ts';
 import {
   type CallbackEvent,
   type CallbackTrace,
@@ -20,9 +20,9 @@ import {
   type WatchTrace,
   type WorkerEvent,
   type WorkTrace,
-} from '../../client/index.js';
-import { type RunningServer, startServer } from '../../server/index.js';
-import { nextResponse } from './next-response.js';
+} from '../../client/index.ts';
+import { type RunningServer, startServer } from '../../server/index.ts';
+import { nextResponse } from './next-response.ts';
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const spanOf = (number: number): string => `00-${TRACE}-${String(number).padStart(16, '0')}-01`;

@@ -4,9 +4,9 @@ import { registerStoreTestSuite } from '@verrou/core/test_suite';
 import { type Client, connect } from 'quorate';
 import { testCluster } from 'quorate/testing';
 import { assert as chai, describe, expect, it, onTestFinished } from 'vitest';
-import { quorateStore } from '../../examples/verrou-store.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { needsNightly } from '../harness/requirements.js';
+import { quorateStore } from '../../examples/verrou-store.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { needsNightly } from '../harness/requirements.ts';
 
 /** These cases allow a lock to end at most 10 ms late, and a duration takes up to three ticks of 10 ms to start and end. */
 const TOO_STRICT = ['custom ttl should be used', 'extend extends the lock ttl'];

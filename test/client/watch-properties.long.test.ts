@@ -7,21 +7,21 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Client } from '../../client/client.js';
-import { connect } from '../../client/connect.js';
-import { revision } from '../../client/core/ids.js';
-import { until } from '../harness/cluster.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { FaultProxy } from '../harness/fault-proxy.js';
-import { seededRandom } from '../../server/lib/random.js';
-import { HistoryRecorder } from './watches/history-recorder.js';
-import { checkWatch } from './watches/checker.js';
-import { mutations } from './watches/mutations.js';
-import { Reader, type ReaderOptions } from './watches/reader.js';
-import { StoreHistory } from './watches/store-history.js';
-import { keyValue } from './watches/watched.js';
-import { ONE_KEY, WATCHED, Workload } from './watches/workload.js';
-import { firstSeed, runs } from '../harness/seed.js';
+import type { Client } from '../../client/client.ts';
+import { connect } from '../../client/connect.ts';
+import { revision } from '../../client/core/ids.ts';
+import { until } from '../harness/cluster.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { FaultProxy } from '../harness/fault-proxy.ts';
+import { seededRandom } from '../../server/lib/random.ts';
+import { HistoryRecorder } from './watches/history-recorder.ts';
+import { checkWatch } from './watches/checker.ts';
+import { mutations } from './watches/mutations.ts';
+import { Reader, type ReaderOptions } from './watches/reader.ts';
+import { StoreHistory } from './watches/store-history.ts';
+import { keyValue } from './watches/watched.ts';
+import { ONE_KEY, WATCHED, Workload } from './watches/workload.ts';
+import { firstSeed, runs } from '../harness/seed.ts';
 
 const CUTS = runs({ always: 30, nightly: 300 });
 const SEED = firstSeed();

@@ -3,13 +3,13 @@ import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import type * as Client from '../../client/index.js';
-import { withCluster } from '../harness/cluster.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { aborted } from './fixture.js';
+import type * as Client from '../../client/index.ts';
+import { withCluster } from '../harness/cluster.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { aborted } from './fixture.ts';
 
 const run = promisify(execFile);
-const client = resolve(import.meta.dirname, '../../client/dist/index.js');
+const client = resolve(import.meta.dirname, '../../dist/client/index.js');
 
 /** Grants a lease of 6 s, blocks the loop after the first renewal, and prints the state of the lease. */
 const program = `

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { parseDuration } from '../../common/flag-values.js';
+import { parseDuration } from '../../common/flag-values.ts';
 
 describe('parseDuration', () => {
   it.each([

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type FindingCode, formatFinding, parseFinding } from '../../common/member-findings.js';
+import { type FindingCode, formatFinding, parseFinding } from '../../common/member-findings.ts';
 
 /** The sentences as release 0.3.0 sends and parses them. */
 const RELEASED: { readonly [Code in FindingCode]: readonly [string, Parameters<typeof formatFinding<Code>>[1]] } = {

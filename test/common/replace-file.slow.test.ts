@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { replaceFile, replaceFileWith } from '../../common/platform/replace-file.js';
+import { replaceFile, replaceFileWith } from '../../common/platform/replace-file.ts';
 
 function oldFile() {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-replace-'));

@@ -1,8 +1,8 @@
 /** The finding for a lock whose requests time out behind one holder. */
 import { describe, expect, it } from 'vitest';
-import type { TestClock } from '../../server/index.js';
-import { requirePeer } from '../harness/etcd.js';
-import { hang, inBackground, startTimedMember } from './timed-member.js';
+import type { TestClock } from '../../server/index.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { hang, inBackground, startTimedMember } from './timed-member.ts';
 
 const timeout = 3_000;
 

@@ -1,8 +1,8 @@
 /** Drives the web console in Chromium. */
 import { execFileSync } from 'node:child_process';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { createAdmin } from '../../client/index.js';
-import type { Demo } from './demo.js';
+import { createAdmin } from '../../client/index.ts';
+import type { Demo } from './demo.ts';
 
 export const LISTS = [
   'overview',

@@ -1,9 +1,9 @@
 /** The chart data of members, and its combination for the Overview, on a virtual clock. */
 import { describe, expect, it } from 'vitest';
-import { combineLoad } from '../../console/api/charts.js';
-import { LOAD_PERIODS_MAX, LoadHistory } from '../../server/member/diagnosis/load-history.js';
-import { Stats } from '../../server/stats/stats.js';
-import { TestClock } from '../../server/testing/test-clock.js';
+import { combineLoad } from '../../console/api/charts.ts';
+import { LOAD_PERIODS_MAX, LoadHistory } from '../../server/member/diagnosis/load-history.ts';
+import { Stats } from '../../server/stats/stats.ts';
+import { TestClock } from '../../server/testing/test-clock.ts';
 
 const NOW = 1_800_000_004_000;
 

@@ -6,12 +6,12 @@ import type { AddressInfo } from 'node:net';
 import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { createAdmin } from '../../client/index.js';
-import { fill } from '../harness/fill.js';
-import { Cluster, type ClusterMember } from '../harness/cluster.js';
-import { requirePeer } from '../harness/etcd.js';
-import { type Address, allScreens, enableLogins, launch, LISTS, open } from './browser.js';
-import { type Demo, startDemo } from './demo.js';
+import { createAdmin } from '../../client/index.ts';
+import { fill } from '../harness/fill.ts';
+import { Cluster, type ClusterMember } from '../harness/cluster.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { type Address, allScreens, enableLogins, launch, LISTS, open } from './browser.ts';
+import { type Demo, startDemo } from './demo.ts';
 
 const HOSTILE = '<img src=x onerror=alert(1)>"\'&%41\x1b[2J\u202e\n';
 const PHONE = { width: 360, height: 740 };

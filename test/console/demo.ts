@@ -1,9 +1,9 @@
 /** Fills a cluster with the state of a small application, so that every screen of the web console has content. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { z } from 'zod';
-import { type Client, connect, workSet } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { until } from '../harness/cluster.js';
+import { type Client, connect, workSet } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { until } from '../harness/cluster.ts';
 
 const never = (): Promise<never> => new Promise(() => undefined);
 const untilAborted = ({ signal }: { signal: AbortSignal }) =>

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { requirePeer } from '../harness/etcd.js';
-import { inBackground, startTimedMember } from './timed-member.js';
+import { requirePeer } from '../harness/etcd.ts';
+import { inBackground, startTimedMember } from './timed-member.ts';
 
 it.runIf(requirePeer('quorate'))(
   'a lock counts as lost if an operator revokes its lease, and not if its client closes',

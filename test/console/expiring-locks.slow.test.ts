@@ -1,8 +1,8 @@
 /** Expiring locks in `quoratectl`, the console's API, the events and the metrics. */
 import { describe, expect, it } from 'vitest';
-import { NAMES_PER_ENTRY_MAX } from '../../server/state/grant/grant-limits.js';
-import { requirePeer } from '../harness/etcd.js';
-import { inBackground, startTimedMember, tablesOf } from './timed-member.js';
+import { NAMES_PER_ENTRY_MAX } from '../../server/state/grant/grant-limits.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { inBackground, startTimedMember, tablesOf } from './timed-member.ts';
 
 const owner = 'checkout-17';
 const NO_LEASE = '0000000000000000';

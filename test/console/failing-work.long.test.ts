@@ -1,11 +1,11 @@
 /** When the findings for failing elections and partitions begin and end, with real clients and a member on virtual time. */
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../client/index.js';
-import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.js';
-import { aborted } from '../client/fixture.js';
-import { requirePeer } from '../harness/etcd.js';
-import { failWith } from './incidents.js';
-import { hang, inBackground, startTimedMember } from './timed-member.js';
+import type { Client } from '../../client/index.ts';
+import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.ts';
+import { aborted } from '../client/fixture.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { failWith } from './incidents.ts';
+import { hang, inBackground, startTimedMember } from './timed-member.ts';
 
 type Body = (handle: { readonly signal: AbortSignal }) => unknown;
 

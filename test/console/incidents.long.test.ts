@@ -1,9 +1,9 @@
 /** Reaches the cause of each incident within two clicks from the Overview, and with one `quoratectl` command. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { requirePeer } from '../harness/etcd.js';
-import { launch, open } from './browser.js';
-import { stageShift } from './incidents.js';
-import { startTimedMember } from './timed-member.js';
+import { requirePeer } from '../harness/etcd.ts';
+import { launch, open } from './browser.ts';
+import { stageShift } from './incidents.ts';
+import { startTimedMember } from './timed-member.ts';
 
 const INCIDENTS = [
   { clicks: ['invoices'], command: 'cron history invoices', cause: /failed[^]*the mail server refused/ },

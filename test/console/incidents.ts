@@ -1,12 +1,12 @@
 /** Stages the incidents of an on-call shift, all at once, on a member with a virtual clock. */
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { KVDefinition } from '../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../proto/gen/etcd/lease.ts';
+import { CoordinationDefinition } from '../../proto/gen/quorate/v1/coordination.ts';
 import { z } from 'zod';
-import type { Client } from '../../client/index.js';
-import { encodeWorker } from '../../common/recipes/sets.js';
-import type { TestClock } from '../../server/index.js';
-import { hang, inBackground, type startTimedMember } from './timed-member.js';
+import type { Client } from '../../client/index.ts';
+import { encodeWorker } from '../../common/recipes/sets.ts';
+import type { TestClock } from '../../server/index.ts';
+import { hang, inBackground, type startTimedMember } from './timed-member.ts';
 
 const value = z.string();
 export const everyTenSeconds = { rule: '*/10 * * * * *', timezone: 'UTC' };

@@ -1,10 +1,10 @@
 /** The screens of keys, through the console's API. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import type { ActionReply, Block, Route, Screen, Text, ViewReply } from '../../console/protocol.js';
-import { createConfig, type RunningServer, startServer } from '../../server/index.js';
-import { requirePeer } from '../harness/etcd.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { type Client, connect } from '../../client/index.ts';
+import type { ActionReply, Block, Route, Screen, Text, ViewReply } from '../../console/protocol.ts';
+import { createConfig, type RunningServer, startServer } from '../../server/index.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 describe.runIf(requirePeer('quorate'))('the Keys screen', () => {
   let server: RunningServer;

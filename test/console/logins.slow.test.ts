@@ -2,16 +2,16 @@
 import { once } from 'node:events';
 import { connect as connectTcp, createServer, type AddressInfo, type Socket } from 'node:net';
 import { Client as GrpcClient, credentials, Metadata, status } from '@grpc/grpc-js';
-import { RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { WatchCreateRequest, WatchRequest } from '@quorate/proto/etcd/watch.js';
-import { ClientFrame, Open } from '@quorate/proto/quorate/v1/session.js';
+import { RangeRequest } from '../../proto/gen/etcd/kv.ts';
+import { WatchCreateRequest, WatchRequest } from '../../proto/gen/etcd/watch.ts';
+import { ClientFrame, Open } from '../../proto/gen/quorate/v1/session.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import type { Table, ViewReply } from '../../console/protocol.js';
-import { createConfig, type RunningServer, startServer } from '../../server/index.js';
-import { requirePeer } from '../harness/etcd.js';
-import { ANY_PORTS } from '../harness/ports.js';
-import { RawClient } from '../harness/raw-client.js';
+import { type Client, connect } from '../../client/index.ts';
+import type { Table, ViewReply } from '../../console/protocol.ts';
+import { createConfig, type RunningServer, startServer } from '../../server/index.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
+import { RawClient } from '../harness/raw-client.ts';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 

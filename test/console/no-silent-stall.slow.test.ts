@@ -1,11 +1,11 @@
 /** Two instances run every recipe on a virtual clock. Work that hangs or throws is taken over, or reported, or both. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, reportProgress } from '../../client/index.js';
-import type { TestClock } from '../../server/index.js';
-import { requirePeer } from '../harness/etcd.js';
-import { everyTenSeconds, failWith } from './incidents.js';
-import { hang, inBackground, startTimedMember } from './timed-member.js';
+import { type Client, reportProgress } from '../../client/index.ts';
+import type { TestClock } from '../../server/index.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { everyTenSeconds, failWith } from './incidents.ts';
+import { hang, inBackground, startTimedMember } from './timed-member.ts';
 
 const progressTimeout = 10_000;
 const value = z.string();

@@ -1,9 +1,9 @@
 /** The state of the console's page belongs to one login, in every tab. */
 import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { type Address, button, enableLogins, launch, logIn, open } from './browser.js';
+import { connect } from '../../client/index.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { type Address, button, enableLogins, launch, logIn, open } from './browser.ts';
 
 const SECRET: Address = ['key', { key: 'vault/token' }];
 const TRACES = /vault|hunter2|my draft|was saved/;

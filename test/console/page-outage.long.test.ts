@@ -1,9 +1,9 @@
 /** Every screen of the console reports an outage and its end by itself. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Cluster, type ClusterMember } from '../harness/cluster.js';
-import { requirePeer } from '../harness/etcd.js';
-import { type Address, allScreens, launch, open } from './browser.js';
-import { startDemo } from './demo.js';
+import { Cluster, type ClusterMember } from '../harness/cluster.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { type Address, allScreens, launch, open } from './browser.ts';
+import { startDemo } from './demo.ts';
 
 describe.runIf(requirePeer('quorate', 'chromium'))('the console during an outage', () => {
   it('shows on every screen when the leader or the member is lost, and when it is back', async () => {

@@ -2,12 +2,12 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../client/index.js';
-import { Authority } from '../harness/certificates.js';
-import { nginx, requirePeer, useMembers } from '../harness/etcd.js';
-import { freePort } from '../harness/ports.js';
-import { startProcess } from '../harness/process.js';
-import { button, enableLogins, launch, logIn, open } from './browser.js';
+import { connect } from '../../client/index.ts';
+import { Authority } from '../harness/certificates.ts';
+import { nginx, requirePeer, useMembers } from '../harness/etcd.ts';
+import { freePort } from '../harness/ports.ts';
+import { startProcess } from '../harness/process.ts';
+import { button, enableLogins, launch, logIn, open } from './browser.ts';
 
 const MANUAL = join(import.meta.dirname, '../../docs/operations/console.md');
 

@@ -2,10 +2,10 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, connect, workSet } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { type Address, button, launch, open } from './browser.js';
+import { type Client, connect, workSet } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { type Address, button, launch, open } from './browser.ts';
 
 describe.runIf(requirePeer('quorate', 'chromium'))("the console's page", () => {
   const cluster = useMembers('quorate', 1);

@@ -1,9 +1,9 @@
 /** The groups and the limit of a queue, in `quoratectl`, the console and the metrics. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { encodeConsumer, encodeJob } from '../../common/recipes/queue.js';
-import { requirePeer } from '../harness/etcd.js';
-import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.js';
+import { encodeConsumer, encodeJob } from '../../common/recipes/queue.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.ts';
 
 const value = z.string();
 const name = 'shop/queue/hooks';

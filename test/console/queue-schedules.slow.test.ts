@@ -1,10 +1,10 @@
 /** The schedules of a queue and long lists of cron schedules, in `quoratectl`, the console and the metrics. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { put, QuorateError } from '../../client/index.js';
-import { DELAY_TEXTS } from '../../common/recipes/schedule-delays.js';
-import { lastText } from '../../common/recipes/schedule-records.js';
-import { requirePeer } from '../harness/etcd.js';
-import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.js';
+import { put, QuorateError } from '../../client/index.ts';
+import { DELAY_TEXTS } from '../../common/recipes/schedule-delays.ts';
+import { lastText } from '../../common/recipes/schedule-records.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.ts';
 
 const name = 'shop/queue/reports';
 const odd = 'é:50% a';

@@ -1,8 +1,8 @@
 /** The jobs of a queue, in the console and in `quoratectl queues`. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { requirePeer } from '../harness/etcd.js';
-import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.js';
+import { requirePeer } from '../harness/etcd.ts';
+import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.ts';
 
 const value = z.string();
 const name = 'shop/queue/mail';

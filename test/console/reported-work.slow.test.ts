@@ -1,13 +1,13 @@
 /** The failures and stalls that clients report, as `quoratectl`, the console and the metrics show them. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { connect } from '../../client/index.js';
-import { campaign } from '../../client/integrations/nestjs/campaign.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { REPORT_SERVICE } from '../../client/wire/report-wire.js';
-import { aborted } from '../client/fixture.js';
-import { requirePeer } from '../harness/etcd.js';
-import { failWith } from './incidents.js';
-import { hang, inBackground, startTimedMember } from './timed-member.js';
+import { connect } from '../../client/index.ts';
+import { campaign } from '../../client/integrations/nestjs/campaign.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { REPORT_SERVICE } from '../../client/wire/report-wire.ts';
+import { aborted } from '../client/fixture.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { failWith } from './incidents.ts';
+import { hang, inBackground, startTimedMember } from './timed-member.ts';
 
 const fail = failWith('disk full');
 

@@ -1,11 +1,11 @@
 /** A schedule is reported for its own faults, and not for long runs, deploys or forced releases. */
 import { describe, expect, it } from 'vitest';
-import type { CronJob, CronOptions } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { aborted, startCluster } from '../client/fixture.js';
-import { requirePeer } from '../harness/etcd.js';
-import { everyTenSeconds } from './incidents.js';
-import { hang, startTimedMember } from './timed-member.js';
+import type { CronJob, CronOptions } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { aborted, startCluster } from '../client/fixture.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { everyTenSeconds } from './incidents.ts';
+import { hang, startTimedMember } from './timed-member.ts';
 
 const MINUTE = 60_000;
 const everyMinute = { rule: '* * * * *', timezone: 'UTC' };

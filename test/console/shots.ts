@@ -6,9 +6,9 @@
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Cluster } from '../harness/cluster.js';
-import { type Address, allScreens, launch, open } from './browser.js';
-import { stageTrouble, startDemo } from './demo.js';
+import { Cluster } from '../harness/cluster.ts';
+import { type Address, allScreens, launch, open } from './browser.ts';
+import { stageTrouble, startDemo } from './demo.ts';
 
 const [folder = '.explore/console'] = process.argv.slice(2);
 const VARIANTS = [

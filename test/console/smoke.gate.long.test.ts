@@ -1,10 +1,10 @@
 /** The gate's test of the built web console in Chromium. console.long.test.ts covers every screen and action. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { connect, workSet } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { launch, LISTS, open } from './browser.js';
+import { connect, workSet } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { launch, LISTS, open } from './browser.ts';
 
 describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
   const cluster = useMembers('quorate', 1);

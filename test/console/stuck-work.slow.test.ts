@@ -1,11 +1,11 @@
 /** Stages stuck and healthy work with the SDK, and reads it through `doctor`, the console and the metrics. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Client } from '../../client/index.js';
-import { aborted } from '../client/fixture.js';
-import { requirePeer } from '../harness/etcd.js';
-import { everyTenSeconds, failWith, stageDeadWorker, stageStuckWork } from './incidents.js';
-import { hang, inBackground, startTimedMember } from './timed-member.js';
+import type { Client } from '../../client/index.ts';
+import { aborted } from '../client/fixture.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { everyTenSeconds, failWith, stageDeadWorker, stageStuckWork } from './incidents.ts';
+import { hang, inBackground, startTimedMember } from './timed-member.ts';
 
 const value = z.string();
 const fail = failWith('disk `full`');

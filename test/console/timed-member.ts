@@ -1,12 +1,12 @@
 /** A member on a virtual clock, with `quoratectl`, the console's API and the metrics on its port. */
 import { expect, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import type { Clock } from '../../client/lib/clock.js';
-import type { InProcessMember } from '../../client/transport/memory-transport.js';
-import type { Finding } from '../../ctl/inspect/index.js';
-import { createConfig, startServer, TestClock } from '../../server/index.js';
-import { runCtl } from '../ctl/fake-host.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { type Client, connect } from '../../client/index.ts';
+import type { Clock } from '../../client/lib/clock.ts';
+import type { InProcessMember } from '../../client/transport/memory-transport.ts';
+import type { Finding } from '../../ctl/inspect/index.ts';
+import { createConfig, startServer, TestClock } from '../../server/index.ts';
+import { runCtl } from '../ctl/fake-host.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 interface Screen {
   readonly blocks: readonly { readonly kind: string; readonly title?: string; readonly rows?: readonly unknown[] }[];

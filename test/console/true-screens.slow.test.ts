@@ -1,11 +1,11 @@
 /** The searches of the console, and what its screens and `quoratectl` show about actions and permissions. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { workSet } from '../../client/index.js';
-import type { Route, Screen, Table, Text } from '../../console/protocol.js';
-import { aborted } from '../client/fixture.js';
-import { requirePeer } from '../harness/etcd.js';
-import { hang, inBackground, startTimedMember } from './timed-member.js';
+import { workSet } from '../../client/index.ts';
+import type { Route, Screen, Table, Text } from '../../console/protocol.ts';
+import { aborted } from '../client/fixture.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { hang, inBackground, startTimedMember } from './timed-member.ts';
 
 const HOURLY = { every: 3_600_000 };
 

@@ -9,13 +9,13 @@ import {
   workSet,
   type WorkSetOptions,
   type WorkSetRunOptions,
-} from '../../client/index.js';
-import { encodeFailure, encodeWorker, type WorkerRecord } from '../../common/recipes/sets.js';
-import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.js';
-import { aborted } from '../client/fixture.js';
-import { requirePeer } from '../harness/etcd.js';
-import { failWith } from './incidents.js';
-import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.js';
+} from '../../client/index.ts';
+import { encodeFailure, encodeWorker, type WorkerRecord } from '../../common/recipes/sets.ts';
+import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.ts';
+import { aborted } from '../client/fixture.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { failWith } from './incidents.ts';
+import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.ts';
 
 type Body = (item: WorkItem<number>) => unknown;
 

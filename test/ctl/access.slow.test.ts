@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { createAdmin } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { runCtl } from './fake-host.js';
+import { createAdmin } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { runCtl } from './fake-host.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-ctl-access-'));
 let server: RunningServer;

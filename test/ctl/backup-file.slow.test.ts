@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { backUp, runRestore } from '../integration/restoring.js';
-import { runCtl } from './fake-host.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { backUp, runRestore } from '../integration/restoring.ts';
+import { runCtl } from './fake-host.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-backup-'));
 const pipe = join(folder, 'pipe');

@@ -1,11 +1,11 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAdmin } from '@quorate/client';
+import { createAdmin } from '../../client/index.ts';
 import { expect, it, onTestFinished } from 'vitest';
-import { chooseBackupSource } from '../../ctl/inspect/backup-source.js';
-import { runCtl } from './fake-host.js';
-import { type FakeMember, FakeMembers } from './fake-members.js';
+import { chooseBackupSource } from '../../ctl/inspect/backup-source.ts';
+import { runCtl } from './fake-host.ts';
+import { type FakeMember, FakeMembers } from './fake-members.ts';
 
 async function choose(...fakes: readonly Partial<FakeMember>[]) {
   const members = await FakeMembers.start(fakes.map((fake, at) => ({ id: BigInt(at + 1), name: `m${at}`, ...fake })));

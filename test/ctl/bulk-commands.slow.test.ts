@@ -1,19 +1,19 @@
 /** The commands that make a call for each of many items. */
-import { type Client, connect, leaseId, put } from '@quorate/client';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { type Client, connect, leaseId, put } from '../../client/index.ts';
+import { LeaseDefinition } from '../../proto/gen/etcd/lease.ts';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { silentLogger } from '../../client/lib/logger.js';
-import { formatId } from '../../common/format.js';
-import type { Host } from '../../ctl/core/host.js';
-import { CALLS_MAX, LARGE_CALLS_MAX } from '../../ctl/core/pipeline.js';
-import { Cluster } from '../../ctl/inspect/cluster.js';
-import { Output } from '../../ctl/output/output.js';
-import { createConfig, type RunningServer, startServer } from '../../server/index.js';
-import { QuorateError } from '../../server/lib/quorate-error.js';
-import { NodeLeaseMember } from '../../server/member/lease-member.js';
-import { type HostOptions, type Outcome, runCtl } from './fake-host.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { formatId } from '../../common/format.ts';
+import type { Host } from '../../ctl/core/host.ts';
+import { CALLS_MAX, LARGE_CALLS_MAX } from '../../ctl/core/pipeline.ts';
+import { Cluster } from '../../ctl/inspect/cluster.ts';
+import { Output } from '../../ctl/output/output.ts';
+import { createConfig, type RunningServer, startServer } from '../../server/index.ts';
+import { QuorateError } from '../../server/lib/quorate-error.ts';
+import { NodeLeaseMember } from '../../server/member/lease-member.ts';
+import { type HostOptions, type Outcome, runCtl } from './fake-host.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 const COUNT = CALLS_MAX + 20;
 const NAMES = Array.from({ length: COUNT }, (_, at) => `n${1_000 + at}`);

@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { applyLoad } from '../../ctl/probe/load.js';
-import { summarizeLatencies, timesText } from '../../ctl/probe/times.js';
-import { createConfig } from '../../server/config/config.js';
-import { startServer } from '../../server/server.js';
-import { runCtl } from './fake-host.js';
+import { connect } from '../../client/index.ts';
+import { applyLoad } from '../../ctl/probe/load.ts';
+import { summarizeLatencies, timesText } from '../../ctl/probe/times.ts';
+import { createConfig } from '../../server/config/config.ts';
+import { startServer } from '../../server/server.ts';
+import { runCtl } from './fake-host.ts';
 
 const never = new AbortController().signal;
 

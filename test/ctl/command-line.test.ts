@@ -1,8 +1,8 @@
 /** The command line parser: valid forms, refused options, and the hints of its errors. */
 import { expect, it } from 'vitest';
-import { type CommandLine, readCommandLine } from '../../ctl/arguments/command-line.js';
-import { commands } from '../../ctl/spec/commands.js';
-import { runCtl } from './fake-host.js';
+import { type CommandLine, readCommandLine } from '../../ctl/arguments/command-line.ts';
+import { commands } from '../../ctl/spec/commands.ts';
+import { runCtl } from './fake-host.ts';
 
 const read = (line: string): CommandLine => readCommandLine(line.split(' '), commands);
 

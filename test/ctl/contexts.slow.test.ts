@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { runCtl } from './fake-host.js';
+import { runCtl } from './fake-host.ts';
 
 it.each([
   ['show', { current: 'Prod' }, 3, /no context "Prod"/],

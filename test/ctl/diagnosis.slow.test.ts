@@ -2,13 +2,13 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { stripVTControlCharacters } from 'node:util';
-import { MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { MemberRole } from '../../proto/gen/quorate/v1/diagnosis.ts';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Finding } from '../../ctl/inspect/doctor/finding.js';
-import { cases, MINUTE_MS, slow, three } from './fake-clusters.js';
-import { type FakeMember, FakeMembers } from './fake-members.js';
-import { runCtl } from './fake-host.js';
-import { formats, Transcript } from './transcript.js';
+import type { Finding } from '../../ctl/inspect/doctor/finding.ts';
+import { cases, MINUTE_MS, slow, three } from './fake-clusters.ts';
+import { type FakeMember, FakeMembers } from './fake-members.ts';
+import { runCtl } from './fake-host.ts';
+import { formats, Transcript } from './transcript.ts';
 
 let members: FakeMembers | undefined;
 afterEach(() => members?.stop());

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { Authority } from '../harness/certificates.js';
-import { FaultProxy } from '../harness/fault-proxy.js';
-import { type Member, type MemberSpec, planMembers, requirePeer, startMember, untilServing } from '../harness/etcd.js';
-import { secureArgs } from '../harness/secure-members.js';
-import { runCtl } from './fake-host.js';
-import { RunningCommand } from './running-command.js';
+import { type Client, connect } from '../../client/index.ts';
+import { Authority } from '../harness/certificates.ts';
+import { FaultProxy } from '../harness/fault-proxy.ts';
+import { type Member, type MemberSpec, planMembers, requirePeer, startMember, untilServing } from '../harness/etcd.ts';
+import { secureArgs } from '../harness/secure-members.ts';
+import { runCtl } from './fake-host.ts';
+import { RunningCommand } from './running-command.ts';
 
 describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor (cluster diagnosis)', () => {
   const proxies: FaultProxy[] = [];

@@ -2,13 +2,13 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { connect, put } from '@quorate/client';
+import { connect, put } from '../../client/index.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { type Outcome, runCtl } from './fake-host.js';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { type Outcome, runCtl } from './fake-host.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-ctl-options-'));
 let server: RunningServer;

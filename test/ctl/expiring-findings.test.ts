@@ -1,10 +1,10 @@
 /** The findings of `doctor` for states of expiring locks that take long to reach. */
-import type { MemberReport } from '@quorate/client';
+import type { MemberReport } from '../../client/index.ts';
 import { expect, it } from 'vitest';
-import type { ClusterView, MemberView } from '../../ctl/inspect/doctor/cluster-view.js';
-import { leakFindings } from '../../ctl/inspect/doctor/leaks.js';
-import { lockFindings } from '../../ctl/inspect/doctor/locks.js';
-import { emptyQueue, type QueueEntry } from '../../ctl/inspect/grants.js';
+import type { ClusterView, MemberView } from '../../ctl/inspect/doctor/cluster-view.ts';
+import { leakFindings } from '../../ctl/inspect/doctor/leaks.ts';
+import { lockFindings } from '../../ctl/inspect/doctor/locks.ts';
+import { emptyQueue, type QueueEntry } from '../../ctl/inspect/grants.ts';
 
 it('a hold of two hours is reported only if the lock has no duration', () => {
   const codesFor = (expiry: Partial<QueueEntry>): readonly string[] => {

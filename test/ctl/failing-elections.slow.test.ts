@@ -1,8 +1,8 @@
 /** Scripts use `elections show` and `elections ls -o raw` to check that an election is in use. */
 import { describe, expect, it } from 'vitest';
-import { aborted } from '../client/fixture.js';
-import { failWith } from '../console/incidents.js';
-import { inBackground, startTimedMember } from '../console/timed-member.js';
+import { aborted } from '../client/fixture.ts';
+import { failWith } from '../console/incidents.ts';
+import { inBackground, startTimedMember } from '../console/timed-member.ts';
 
 /** Fails three terms of the election `indexer`, and leaves it without a candidate. */
 async function startFailed() {

@@ -1,6 +1,6 @@
 /** Fake clusters with each problem that `doctor` detects. A case's name is also the name of its transcript. */
-import { MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
-import type { FakeMember } from './fake-members.js';
+import { MemberRole } from '../../proto/gen/quorate/v1/diagnosis.ts';
+import type { FakeMember } from './fake-members.ts';
 
 export const MINUTE_MS = 60_000;
 export const slow = { count: 600n, p50Ms: 12, p99Ms: 80, maxMs: 400 };

@@ -1,6 +1,6 @@
 /** Runs `quoratectl` in this process with a fake Host that captures its output. */
-import type { Host } from '../../ctl/core/host.js';
-import { run } from '../../ctl/run.js';
+import type { Host } from '../../ctl/core/host.ts';
+import { run } from '../../ctl/run.ts';
 
 export interface HostOptions {
   readonly environment?: Readonly<Record<string, string>>;

@@ -7,10 +7,14 @@ import {
   type MemberAddResponse,
   type MemberRemoveRequest,
   type MemberRemoveResponse,
-} from '@quorate/proto/etcd/cluster.js';
-import { KVService, RangeResponse } from '@quorate/proto/etcd/kv.js';
-import { HashKVResponse, MaintenanceService, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
-import { CoordinationService, GrantDescribeResponse, type GrantQueue } from '@quorate/proto/quorate/v1/coordination.js';
+} from '../../proto/gen/etcd/cluster.ts';
+import { KVService, RangeResponse } from '../../proto/gen/etcd/kv.ts';
+import { HashKVResponse, MaintenanceService, StatusResponse } from '../../proto/gen/etcd/maintenance.ts';
+import {
+  CoordinationService,
+  GrantDescribeResponse,
+  type GrantQueue,
+} from '../../proto/gen/quorate/v1/coordination.ts';
 import {
   ClusterEvent,
   DiagnosisService,
@@ -19,8 +23,8 @@ import {
   PeerView,
   RenewalsResponse,
   StuckWork,
-} from '@quorate/proto/quorate/v1/diagnosis.js';
-import { freePort } from '../harness/ports.js';
+} from '../../proto/gen/quorate/v1/diagnosis.ts';
+import { freePort } from '../harness/ports.ts';
 
 export interface FakeMember {
   readonly id: bigint;

@@ -1,9 +1,9 @@
 /** The headlines and subjects of findings, and the check of stuck work during an update. */
 import { expect, it, onTestFinished } from 'vitest';
-import type { Finding } from '../../ctl/inspect/doctor/finding.js';
-import { cases, three } from './fake-clusters.js';
-import { runCtl } from './fake-host.js';
-import { type FakeMember, FakeMembers } from './fake-members.js';
+import type { Finding } from '../../ctl/inspect/doctor/finding.ts';
+import { cases, three } from './fake-clusters.ts';
+import { runCtl } from './fake-host.ts';
+import { type FakeMember, FakeMembers } from './fake-members.ts';
 
 async function doctor(fakes: readonly FakeMember[]): Promise<{ findings: Finding[]; members: { name: string }[] }> {
   const members = await FakeMembers.start(fakes);

@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
-import { isPast } from '../../ctl/supervisor/deadlines.js';
-import { runCtl } from './fake-host.js';
+import { isPast } from '../../ctl/supervisor/deadlines.ts';
+import { runCtl } from './fake-host.ts';
 
 const { platform } = process;
 const setPlatform = (value: NodeJS.Platform): void => void Object.defineProperty(process, 'platform', { value });

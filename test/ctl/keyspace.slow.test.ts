@@ -1,19 +1,19 @@
 /** The commands that use a member's Keyspace service, and their fallbacks for members without it. */
-import { type Client, connect, put, revision as revisionOf } from '@quorate/client';
+import { type Client, connect, put, revision as revisionOf } from '../../client/index.ts';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { QuorateError } from '../../server/lib/quorate-error.js';
-import { createConfig, type RunningServer, startServer } from '../../server/index.js';
+import { QuorateError } from '../../server/lib/quorate-error.ts';
+import { createConfig, type RunningServer, startServer } from '../../server/index.ts';
 import {
   KeyspaceMember,
   USAGE_CALL_SLICES,
   USAGE_SCANS_MAX,
   USAGE_SLICE_VERSIONS,
-} from '../../server/member/keyspace-member.js';
-import { AS_MEMBER, SERIALIZABLE } from '../../server/member/member.js';
-import { KvMember } from '../../server/member/kv-member.js';
-import { type Outcome, runCtl } from './fake-host.js';
-import { ANY_PORTS } from '../harness/ports.js';
+} from '../../server/member/keyspace-member.ts';
+import { AS_MEMBER, SERIALIZABLE } from '../../server/member/member.ts';
+import { KvMember } from '../../server/member/kv-member.ts';
+import { type Outcome, runCtl } from './fake-host.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 const BULK_KEYS = USAGE_CALL_SLICES * USAGE_SLICE_VERSIONS + 1_000;
 let server: RunningServer;

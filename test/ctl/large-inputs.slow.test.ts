@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { parseTxn } from '../../ctl/commands/txn-script.js';
-import { grid, pairs } from '../../ctl/output/grid.js';
+import { parseTxn } from '../../ctl/commands/txn-script.ts';
+import { grid, pairs } from '../../ctl/output/grid.ts';
 
 /** More than a function call can take as arguments. */
 const COUNT = 150_000;

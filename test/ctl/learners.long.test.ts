@@ -3,16 +3,16 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { commands } from '../../ctl/spec/commands.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { runCtl } from './fake-host.js';
-import { RunningCommand } from './running-command.js';
-import * as fixtures from './transcript-fixtures.js';
+import { type Client, connect } from '../../client/index.ts';
+import { commands } from '../../ctl/spec/commands.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { runCtl } from './fake-host.ts';
+import { RunningCommand } from './running-command.ts';
+import * as fixtures from './transcript-fixtures.ts';
 
 /** The command lines, in the order in which they run. `$NAME` is a variable. */
 const LINES = `

@@ -1,8 +1,8 @@
 /** The rows of `cron ls`, `locks ls`, `elections ls` and `leases ls`, and their order. */
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { LeaseDefinition } from '../../proto/gen/etcd/lease.ts';
 import { describe, expect, it } from 'vitest';
-import { hang, inBackground, startTimedMember, tablesOf } from '../console/timed-member.js';
-import { requirePeer } from '../harness/etcd.js';
+import { hang, inBackground, startTimedMember, tablesOf } from '../console/timed-member.ts';
+import { requirePeer } from '../harness/etcd.ts';
 
 describe.runIf(requirePeer('quorate'))('quoratectl', () => {
   it.each([

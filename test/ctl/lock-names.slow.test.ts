@@ -1,9 +1,9 @@
 /** One name that is held as several locks, and one lock that is stored under several names. */
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { LeaseDefinition } from '../../proto/gen/etcd/lease.ts';
+import { CoordinationDefinition } from '../../proto/gen/quorate/v1/coordination.ts';
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../client/index.js';
-import { startTimedMember, tablesOf } from '../console/timed-member.js';
+import type { Client } from '../../client/index.ts';
+import { startTimedMember, tablesOf } from '../console/timed-member.ts';
 
 async function post(url: string, body?: object): Promise<Record<string, string>> {
   return Object(await (await fetch(url, { method: 'POST', body: JSON.stringify(body ?? {}) })).json());

@@ -11,13 +11,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { shellWord } from '../../common/format.js';
-import { FaultProxy } from '../harness/fault-proxy.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { needs } from '../harness/requirements.js';
-import { isNightly, runs } from '../harness/seed.js';
-import { childrenOf, type CommandEnd, ctlMain, RunningCommand } from './running-command.js';
+import { type Client, connect } from '../../client/index.ts';
+import { shellWord } from '../../common/format.ts';
+import { FaultProxy } from '../harness/fault-proxy.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { needs } from '../harness/requirements.ts';
+import { isNightly, runs } from '../harness/seed.ts';
+import { childrenOf, type CommandEnd, ctlMain, RunningCommand } from './running-command.ts';
 
 /** The trials cycle through these faults. */
 const faults = ['stopped', 'killed', 'partitioned', 'watchdog killed', 'child killed'] as const;

@@ -1,8 +1,8 @@
 /** Node.js replaces a timer delay above 2^31 - 1 ms, about 25 days, with 1 ms. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { serveMember } from '../server/rpc/served-member.js';
-import { runCtl } from './fake-host.js';
+import { serveMember } from '../server/rpc/served-member.ts';
+import { runCtl } from './fake-host.ts';
 
 it.each(['leases keep-alive LEASE', 'top --interval 1000h', 'status --watch 1000h'])(
   'quoratectl %s waits longer than one timer can',

@@ -1,8 +1,8 @@
 /** The `members` commands against fake members whose membership changes. */
 import { afterEach, expect, it } from 'vitest';
-import { freePort } from '../harness/ports.js';
-import { runCtl } from './fake-host.js';
-import { FakeMembers } from './fake-members.js';
+import { freePort } from '../harness/ports.ts';
+import { runCtl } from './fake-host.ts';
+import { FakeMembers } from './fake-members.ts';
 
 let members: FakeMembers | undefined;
 afterEach(() => members?.stop());

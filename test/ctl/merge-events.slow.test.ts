@@ -1,6 +1,6 @@
-import type { ClusterEvent } from '@quorate/client';
+import type { ClusterEvent } from '../../client/index.ts';
 import { describe, expect, it } from 'vitest';
-import { mergeEvents } from '../../ctl/inspect/events.js';
+import { mergeEvents } from '../../ctl/inspect/events.ts';
 
 type Given = readonly [seconds: number, kind: string, text: string, rest?: Partial<ClusterEvent>];
 

@@ -1,13 +1,13 @@
 /** quoratectl against programs that connect with a client namespace. */
-import { type Client, connect, createAdmin, put } from '@quorate/client';
+import { type Client, connect, createAdmin, put } from '../../client/index.ts';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { SCHEDULE_LAYOUT } from '../../common/recipes/layouts.js';
-import { scanKeys } from '../../ctl/inspect/namespaces.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { type Outcome, runCtl } from './fake-host.js';
+import { SCHEDULE_LAYOUT } from '../../common/recipes/layouts.ts';
+import { scanKeys } from '../../ctl/inspect/namespaces.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { type Outcome, runCtl } from './fake-host.ts';
 
 let server: RunningServer;
 let orders: Client;

@@ -1,15 +1,12 @@
 /** Tests when the watchdog ends a command with `--outage-grace`. */
-import { resolve } from 'node:path';
 import { describe, it } from 'vitest';
-import { isAlive } from '../../ctl/supervisor/process-session.js';
-import type * as Supervisor from '../../ctl/supervisor/supervised-run.js';
-import { serveMember } from '../server/rpc/served-member.js';
-import { ctlMain, RunningCommand } from './running-command.js';
+import { isAlive } from '../../ctl/supervisor/process-session.ts';
+import { SupervisedRun } from '../../ctl/supervisor/supervised-run.ts';
+import { serveMember } from '../server/rpc/served-member.ts';
+import { RunningCommand } from './running-command.ts';
 
 describe.concurrent('a command with an outage grace', { timeout: 90_000 }, () => {
   it('ends with the grace, even if the loss of its lock is not reported', async ({ expect }) => {
-    // Only the build has the script of the watchdog.
-    const { SupervisedRun }: typeof Supervisor = await import(resolve(ctlMain, '../supervisor/supervised-run.js'));
     const expiresAt = performance.now() + 4_000;
     const lock = {
       signal: new AbortController().signal,

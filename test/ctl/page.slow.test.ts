@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { commandHelp, overview } from '../../ctl/arguments/help.js';
-import { exitCodes } from '../../ctl/core/exit.js';
-import { runExitCodes } from '../../ctl/supervisor/exit-code.js';
-import { commands, groups } from '../../ctl/spec/commands.js';
-import { globalOptions, watchOption } from '../../ctl/spec/global-options.js';
-import { withReference } from '../../scripts/command-reference.js';
+import { commandHelp, overview } from '../../ctl/arguments/help.ts';
+import { exitCodes } from '../../ctl/core/exit.ts';
+import { runExitCodes } from '../../ctl/supervisor/exit-code.ts';
+import { commands, groups } from '../../ctl/spec/commands.ts';
+import { globalOptions, watchOption } from '../../ctl/spec/global-options.ts';
+import { withReference } from '../../scripts/command-reference.ts';
 
 describe('the quoratectl reference page', () => {
   let page = '';

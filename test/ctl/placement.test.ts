@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { ClusterView } from '../../ctl/inspect/doctor/cluster-view.js';
-import { countWarnings } from '../../ctl/inspect/doctor/finding.js';
-import { placementFindings } from '../../ctl/inspect/doctor/placement.js';
+import type { ClusterView } from '../../ctl/inspect/doctor/cluster-view.ts';
+import { countWarnings } from '../../ctl/inspect/doctor/finding.ts';
+import { placementFindings } from '../../ctl/inspect/doctor/placement.ts';
 
 /** Each letter is the node of one member. A capital is a learner, and `-` is a member that reports no node. */
 function findingsFor(nodes: string) {

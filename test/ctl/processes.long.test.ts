@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { ctlMain, RunningCommand } from './running-command.js';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { ctlMain, RunningCommand } from './running-command.ts';
 
 const run = promisify(execFile);
 
@@ -31,13 +31,13 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
     const hooks = 'export const load = (url, context, next) => (process._rawDebug(url), next(url, context));';
     const hooked = `import { register } from 'node:module'; register('data:text/javascript,${encodeURIComponent(hooks)}');`;
     const importing = ['--import', `data:text/javascript,${encodeURIComponent(hooked)}`];
-    const built = resolve(import.meta.dirname, '../../ctl/dist/main.js');
+    const built = resolve(import.meta.dirname, '../../dist/ctl/main.js');
     const loadedBy = async (...args: readonly string[]): Promise<string> =>
       (await run(process.execPath, [...importing, built, ...args], { env })).stderr;
     const few = await loadedBy('version');
-    expect(few).toContain('ctl/dist/run.js');
-    expect(few.match(/client\/dist\S*/g)).toBeNull();
-    expect(await loadedBy('members', 'ls')).toContain('client/dist/index.js');
+    expect(few).toContain('dist/ctl/run.js');
+    expect(few.match(/dist\/client\S*/g)).toBeNull();
+    expect(await loadedBy('members', 'ls')).toContain('dist/client/index.js');
   });
 
   it('put fails instead of storing an empty value if stdin is closed', async () => {

@@ -1,12 +1,12 @@
 /** `status` and `doctor` against real members whose advertised client URLs cannot be dialed. */
 import { afterEach, expect, it, onTestFinished } from 'vitest';
-import { createAdmin } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { Authority } from '../harness/certificates.js';
-import { freePort } from '../harness/ports.js';
-import { runCtl } from './fake-host.js';
+import { createAdmin } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { Authority } from '../harness/certificates.ts';
+import { freePort } from '../harness/ports.ts';
+import { runCtl } from './fake-host.ts';
 
 const running: RunningServer[] = [];
 afterEach(async () => {

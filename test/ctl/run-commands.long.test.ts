@@ -1,9 +1,9 @@
 /** `elections run`, and the names of all `run` commands. locks-run.long.test.ts tests the supervision that they share. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { useMembers } from '../harness/etcd.js';
-import { runCtl } from './fake-host.js';
-import { RunningCommand } from './running-command.js';
+import { type Client, connect } from '../../client/index.ts';
+import { useMembers } from '../harness/etcd.ts';
+import { runCtl } from './fake-host.ts';
+import { RunningCommand } from './running-command.ts';
 
 describe('quoratectl', () => {
   const cluster = useMembers('quorate', 1);

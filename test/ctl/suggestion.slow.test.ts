@@ -1,16 +1,16 @@
 /** Suggested commands pass through a real shell and the parser, and errors cannot control the terminal. */
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { type CommandLine, readCommandLine } from '../../ctl/arguments/command-line.js';
-import type { Host } from '../../ctl/core/host.js';
-import type { ClusterView } from '../../ctl/inspect/doctor/cluster-view.js';
-import { workFindings } from '../../ctl/inspect/doctor/work.js';
-import type { StuckWork } from '../../ctl/inspect/stuck.js';
-import { Output } from '../../ctl/output/output.js';
-import { suggest } from '../../ctl/output/suggestion.js';
-import { oneLine } from '../../common/control-characters.js';
-import { commands } from '../../ctl/spec/commands.js';
-import { runCtl } from './fake-host.js';
+import { type CommandLine, readCommandLine } from '../../ctl/arguments/command-line.ts';
+import type { Host } from '../../ctl/core/host.ts';
+import type { ClusterView } from '../../ctl/inspect/doctor/cluster-view.ts';
+import { workFindings } from '../../ctl/inspect/doctor/work.ts';
+import type { StuckWork } from '../../ctl/inspect/stuck.ts';
+import { Output } from '../../ctl/output/output.ts';
+import { suggest } from '../../ctl/output/suggestion.ts';
+import { oneLine } from '../../common/control-characters.ts';
+import { commands } from '../../ctl/spec/commands.ts';
+import { runCtl } from './fake-host.ts';
 
 const NAMES = [
   'mail',

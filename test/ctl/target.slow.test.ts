@@ -1,9 +1,9 @@
 /** The cluster and TLS mode that quoratectl selects from mixed sources. These tests open no connection. */
 import { expect, it } from 'vitest';
-import { resolveTarget } from '../../ctl/inspect/target.js';
-import type { Environment, Host } from '../../ctl/core/host.js';
-import { ParsedOptions } from '../../ctl/core/options.js';
-import { flagOf, settingsFrom } from '../../ctl/settings/settings.js';
+import { resolveTarget } from '../../ctl/inspect/target.ts';
+import type { Environment, Host } from '../../ctl/core/host.ts';
+import { ParsedOptions } from '../../ctl/core/options.ts';
+import { flagOf, settingsFrom } from '../../ctl/settings/settings.ts';
 
 async function select(environment: Environment, current?: string) {
   const opts = new ParsedOptions(new Map(), [...Object.values(flagOf), 'context', 'output']);

@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { type Client, connect } from '../../client/index.js';
-import { encodeSchedule, schedulePlace, type StoredSchedule } from '../../common/recipes/queue-schedules.js';
-import type { RunningServer } from '../../server/host/running-server.js';
+import { type Client, connect } from '../../client/index.ts';
+import { encodeSchedule, schedulePlace, type StoredSchedule } from '../../common/recipes/queue-schedules.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
 
 /** A TTL that outlasts any test, even on a busy machine. */
 export const unrenewed = { ttl: 900_000 };

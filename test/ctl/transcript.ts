@@ -1,7 +1,7 @@
 /** Records commands and their output, normalized for snapshot comparison. */
 import { expect } from 'vitest';
 import { resolve } from 'node:path';
-import { type Outcome, runCtl, type HostOptions } from './fake-host.js';
+import { type Outcome, runCtl, type HostOptions } from './fake-host.ts';
 
 export const formats = ['table', 'json', 'raw'] as const;
 

@@ -6,13 +6,13 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { commands } from '../../ctl/spec/commands.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { runCtl } from './fake-host.js';
+import { type Client, connect } from '../../client/index.ts';
+import { commands } from '../../ctl/spec/commands.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { runCtl } from './fake-host.ts';
 import {
   begunTerm,
   startFeeds,
@@ -24,8 +24,8 @@ import {
   storeServices,
   storeWorkSet,
   unrenewed,
-} from './transcript-fixtures.js';
-import { Transcript, typed } from './transcript.js';
+} from './transcript-fixtures.ts';
+import { Transcript, typed } from './transcript.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-ctl-'));
 let server: RunningServer;

@@ -1,16 +1,16 @@
 /** Runs generated scripts through `etcdctl txn` and `quoratectl txn`, from the same keys, and compares the effects. */
-import { type Client, connect, type LeaseId } from '@quorate/client';
+import { type Client, connect, type LeaseId } from '../../client/index.ts';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { etcdctl } from '../compatibility/conformance/etcdctl.js';
-import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
-import { freePort } from '../harness/ports.js';
-import { firstSeed, runs } from '../harness/seed.js';
-import { runCtl } from './fake-host.js';
-import { mistypedScript, validScript } from './txn-scripts.js';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { etcdctl } from '../compatibility/conformance/etcdctl.ts';
+import { newerEtcdFolder, requirePeer } from '../harness/etcd.ts';
+import { freePort } from '../harness/ports.ts';
+import { firstSeed, runs } from '../harness/seed.ts';
+import { runCtl } from './fake-host.ts';
+import { mistypedScript, validScript } from './txn-scripts.ts';
 
 /** The fields that are compared of a key, a response or a transaction, in the JSON of either program. */
 interface Json {

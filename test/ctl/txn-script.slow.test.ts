@@ -1,7 +1,7 @@
 /** The syntax of transaction scripts where etcdctl cannot be the reference: extensions, encodings and error messages. */
-import { cmp, del, get, leaseId } from '@quorate/client';
+import { cmp, del, get, leaseId } from '../../client/index.ts';
 import { expect, it } from 'vitest';
-import { parseTxn, type TxnScript } from '../../ctl/commands/txn-script.js';
+import { parseTxn, type TxnScript } from '../../ctl/commands/txn-script.ts';
 
 const parse = (script: string): TxnScript => parseTxn(Buffer.from(script));
 const bytes = (text: string): Buffer => Buffer.from(text);

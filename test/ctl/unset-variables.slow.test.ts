@@ -1,13 +1,13 @@
 /** An unset shell variable, which becomes an empty word, never widens a command. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { checkArguments, optionsFor, readCommandLine } from '../../ctl/arguments/command-line.js';
-import { commands } from '../../ctl/spec/commands.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { type Outcome, runCtl } from './fake-host.js';
-import { splitCommand } from './transcript.js';
+import { checkArguments, optionsFor, readCommandLine } from '../../ctl/arguments/command-line.ts';
+import { commands } from '../../ctl/spec/commands.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { type Outcome, runCtl } from './fake-host.ts';
+import { splitCommand } from './transcript.ts';
 
 let server: RunningServer;
 

@@ -1,11 +1,11 @@
 /** The `work-sets` commands against running workers, and the findings of a work set on three members. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { connect, put, type WorkItem, workSet } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.js';
-import { requirePeer, useMembers } from '../harness/etcd.js';
-import { runCtl } from './fake-host.js';
+import { connect, put, type WorkItem, workSet } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.ts';
+import { requirePeer, useMembers } from '../harness/etcd.ts';
+import { runCtl } from './fake-host.ts';
 
 const PATIENT = { timeout: 90_000, interval: 500 };
 

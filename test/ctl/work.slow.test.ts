@@ -1,16 +1,16 @@
 /** The `services`, `partitions`, `queues` and `feeds` commands against running SDK workers, as a user with one prefix permission. */
 import { once } from 'node:events';
-import { type Admin, type Client, connect, createAdmin, type Job, type Partition, put } from '@quorate/client';
+import { type Admin, type Client, connect, createAdmin, type Job, type Partition, put } from '../../client/index.ts';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Cluster } from '../../ctl/inspect/cluster.js';
-import { listRecipe } from '../../ctl/inspect/recipes.js';
-import { queues } from '../../ctl/inspect/queues.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { type Outcome, runCtl } from './fake-host.js';
+import type { Cluster } from '../../ctl/inspect/cluster.ts';
+import { listRecipe } from '../../ctl/inspect/recipes.ts';
+import { queues } from '../../ctl/inspect/queues.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { type Outcome, runCtl } from './fake-host.ts';
 
 const auth = { user: 'app', password: 'secret' };
 const silent = { debug() {}, info() {}, warn() {}, error() {} };

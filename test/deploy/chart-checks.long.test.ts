@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { installKubernetesTools } from './kubernetes-tools.js';
-import { objectsIn } from './rendered-objects.js';
+import { installKubernetesTools } from './kubernetes-tools.ts';
+import { objectsIn } from './rendered-objects.ts';
 
 const chart = resolve(import.meta.dirname, '../../deploy/helm/quorate');
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-chart-checks-'));

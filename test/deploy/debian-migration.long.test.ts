@@ -6,10 +6,10 @@ import { hostname, tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { parseEnv, promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { type MemberSpec, planMembers, quorateMain, requirePeer } from '../harness/etcd.js';
-import { guideBlock } from '../harness/migration-guide.js';
-import { type RunningProcess, startProcess } from '../harness/process.js';
-import { needsInstalled } from '../harness/requirements.js';
+import { type MemberSpec, planMembers, quorateMain, requirePeer } from '../harness/etcd.ts';
+import { guideBlock } from '../harness/migration-guide.ts';
+import { type RunningProcess, startProcess } from '../harness/process.ts';
+import { needsInstalled } from '../harness/requirements.ts';
 
 const ETCD_UNIT = '/lib/systemd/system/etcd.service';
 const ETCD_DEFAULTS = '/etc/default/etcd';

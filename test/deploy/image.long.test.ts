@@ -11,12 +11,12 @@ import { tmpdir } from 'node:os';
 import { basename, delimiter, join, posix, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../client/index.js';
-import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
-import { linkPackages, npmEnvironment, preferNpmCache } from '../harness/package.js';
-import { startProcess } from '../harness/process.js';
-import { needsLinuxX64 } from '../harness/requirements.js';
-import { isNightly } from '../harness/seed.js';
+import { connect } from '../../client/index.ts';
+import { memberArguments, planMembers, untilServing } from '../harness/etcd.ts';
+import { linkPackages, npmEnvironment, preferNpmCache } from '../harness/package.ts';
+import { startProcess } from '../harness/process.ts';
+import { needsLinuxX64 } from '../harness/requirements.ts';
+import { isNightly } from '../harness/seed.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -49,7 +49,7 @@ async function runScript(script: string, cwd: string, PATH: string): Promise<voi
   const reusesPackages = !isNightly && script.startsWith('npm ci &&');
   if (reusesPackages) {
     await run('npm', ['ci', '--dry-run', '--ignore-scripts'], { cwd, env });
-    await linkPackages('node_modules', cwd);
+    await linkPackages(cwd);
   }
   await run('sh', ['-c', reusesPackages ? script.replace('npm ci', 'npm run prepare') : script], { cwd, env });
 }

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { needsLinux } from '../harness/requirements.js';
+import { needsLinux } from '../harness/requirements.ts';
 
 const scripts = resolve(import.meta.dirname, '../../deploy/helm/quorate/scripts');
 const backups = [1, 2, 3].map((day) => `quorate-2020010${day}T030000Z.db`);

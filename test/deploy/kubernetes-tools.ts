@@ -5,9 +5,9 @@ import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { cacheFolder, checkoutCache } from '../harness/cached-folder.js';
-import { npmEnvironment } from '../harness/package.js';
-import { needsInstalled, needsLinuxX64 } from '../harness/requirements.js';
+import { cacheFolder, checkoutCache } from '../harness/cached-folder.ts';
+import { npmEnvironment } from '../harness/package.ts';
+import { needsInstalled, needsLinuxX64 } from '../harness/requirements.ts';
 
 const run = promisify(execFile);
 const installTimeoutMs = 300_000;

@@ -2,7 +2,7 @@
  * Checks rules that the Kubernetes schemas do not cover: references between objects must resolve, and the StatefulSet
  * must have the settings that a Raft cluster needs.
  */
-import type { Variable } from './config-of.js';
+import type { Variable } from './config-of.ts';
 
 type Labels = Readonly<Record<string, string>>;
 

@@ -1,7 +1,7 @@
 /** Parses the output of helm and kustomize. */
 import { parseAllDocuments } from 'yaml';
-import type { Manifest } from './kubernetes-tools.js';
-import type { KubernetesObject } from './manifest-rules.js';
+import type { Manifest } from './kubernetes-tools.ts';
+import type { KubernetesObject } from './manifest-rules.ts';
 
 export type Rendered = KubernetesObject & Manifest;
 

@@ -3,9 +3,9 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { installKubernetesTools } from './kubernetes-tools.js';
-import { brokenRules } from './manifest-rules.js';
-import { objectsIn, type Rendered } from './rendered-objects.js';
+import { installKubernetesTools } from './kubernetes-tools.ts';
+import { brokenRules } from './manifest-rules.ts';
+import { objectsIn, type Rendered } from './rendered-objects.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-subchart-'));

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it } from 'vitest';
-import { needs } from '../harness/requirements.js';
+import { needs } from '../harness/requirements.ts';
 
 const run = promisify(execFile);
 const unit = await readFile(resolve(import.meta.dirname, '../../deploy/systemd/quorate.service'), 'utf8');

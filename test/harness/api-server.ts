@@ -5,10 +5,10 @@ import { Agent, request, type RequestOptions } from 'node:https';
 import type { IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { until } from './cluster.js';
-import { kubernetesFolder } from './etcd.js';
-import { freePort } from './ports.js';
-import { type RunningProcess, startProcess } from './process.js';
+import { until } from './cluster.ts';
+import { kubernetesFolder } from './etcd.ts';
+import { freePort } from './ports.ts';
+import { type RunningProcess, startProcess } from './process.ts';
 
 const START_MS = 60_000;
 const TOKEN = 'test';

@@ -3,8 +3,8 @@
  * whether the call may have taken effect. Keys and values are strings.
  */
 import { type ChannelOptions, Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { AuthenticateRequest, AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
-import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
+import { AuthenticateRequest, AuthenticateResponse } from '../../proto/gen/etcd/auth.ts';
+import type { ResponseHeader } from '../../proto/gen/etcd/header.ts';
 import {
   PutRequest,
   PutResponse,
@@ -12,12 +12,12 @@ import {
   RangeResponse,
   TxnRequest,
   TxnResponse,
-} from '@quorate/proto/etcd/kv.js';
-import { LeaseLeasesRequest, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.js';
-import { HashKVRequest, HashKVResponse, StatusRequest, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
-import type { OpAnswer, RangeAnswer as RangeContents, Txn } from '../verification/checkers/operation.js';
-import { CallError, outcomeOf } from './cluster-outcome.js';
-import { opAnswerFrom, rangeAnswerFrom, rangeRequestFrom, txnRequestFrom } from './kv-codec.js';
+} from '../../proto/gen/etcd/kv.ts';
+import { LeaseLeasesRequest, LeaseLeasesResponse } from '../../proto/gen/etcd/lease.ts';
+import { HashKVRequest, HashKVResponse, StatusRequest, StatusResponse } from '../../proto/gen/etcd/maintenance.ts';
+import type { OpAnswer, RangeAnswer as RangeContents, Txn } from '../verification/checkers/operation.ts';
+import { CallError, outcomeOf } from './cluster-outcome.ts';
+import { opAnswerFrom, rangeAnswerFrom, rangeRequestFrom, txnRequestFrom } from './kv-codec.ts';
 
 /** Reconnects within about 100 ms, so that suites measure the cluster's recovery and not the client's backoff. */
 const options: ChannelOptions = {

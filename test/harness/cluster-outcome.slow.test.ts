@@ -1,6 +1,6 @@
 import { Metadata, status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
-import { outcomeOf } from './cluster-outcome.js';
+import { outcomeOf } from './cluster-outcome.ts';
 
 function outcome(code: number, details: string, trailers: Readonly<Record<string, string>> = {}): string {
   const metadata = new Metadata();

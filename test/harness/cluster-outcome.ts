@@ -7,13 +7,15 @@ import { type ServiceError, status } from '@grpc/grpc-js';
 
 export class CallError extends Error {
   override readonly name = 'CallError';
+  readonly outcome: 'failed' | 'unknown';
+  readonly code: number;
+  readonly text: string;
 
-  constructor(
-    readonly outcome: 'failed' | 'unknown',
-    readonly code: number,
-    readonly text: string,
-  ) {
+  constructor(outcome: 'failed' | 'unknown', code: number, text: string) {
     super(`${status[code] ?? code}: ${text}`);
+    this.outcome = outcome;
+    this.code = code;
+    this.text = text;
   }
 }
 

@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { MemberClient, type StatusAnswer } from './cluster-client.js';
+import { MemberClient, type StatusAnswer } from './cluster-client.ts';
 import {
   type Detours,
   etcdCommands,
@@ -16,8 +16,8 @@ import {
   type Program,
   quickStartArgs,
   quorateMain,
-} from './etcd.js';
-import { type ProcessExit, type RunningProcess, startProcess } from './process.js';
+} from './etcd.ts';
+import { type ProcessExit, type RunningProcess, startProcess } from './process.ts';
 
 const pollPauseMs = 20;
 const statusTimeoutMs = 500;
@@ -66,11 +66,10 @@ export class ClusterMember {
   readonly #options: ClusterOptions;
   #process: RunningProcess | undefined;
   #isPaused = false;
+  readonly spec: MemberSpec;
 
-  constructor(
-    readonly spec: MemberSpec,
-    options: ClusterOptions,
-  ) {
+  constructor(spec: MemberSpec, options: ClusterOptions) {
+    this.spec = spec;
     this.#options = options;
     this.client = new MemberClient(spec.endpoint);
   }

@@ -5,7 +5,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { FaultProxy } from './fault-proxy.js';
+import { FaultProxy } from './fault-proxy.ts';
 
 type Order =
   | { readonly kind: 'open'; readonly target: string }
@@ -18,7 +18,7 @@ export class DelayedLinks {
   readonly #process: ChildProcess;
 
   constructor() {
-    this.#process = fork(fileURLToPath(import.meta.url), [marker], { execArgv: ['--import', 'tsx'] });
+    this.#process = fork(fileURLToPath(import.meta.url), [marker], { execArgv: [] });
   }
 
   /**

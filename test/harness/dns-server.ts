@@ -1,7 +1,7 @@
 /** A DNS server on loopback that serves only SRV and PTR records. */
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
-import { answerTo, questionIn } from './dns-message.js';
+import { answerTo, questionIn } from './dns-message.ts';
 
 const TYPE_PTR = 12;
 const TYPE_SRV = 33;

@@ -1,7 +1,7 @@
 /** Reduces the result of an operation to `'ok'` or an error code, so that one assertion covers success and failure. */
-import { isQuorateError } from '../../client/core/quorate-error.js';
-import { QuorateError as MemberError } from '../../server/lib/quorate-error.js';
-import type { CommandOutcome } from '../../server/state/model/result.js';
+import { isQuorateError } from '../../client/core/quorate-error.ts';
+import { QuorateError as MemberError } from '../../server/lib/quorate-error.ts';
+import type { CommandOutcome } from '../../server/state/model/result.ts';
 
 /**
  * Resolves with `'ok'` if `work` succeeds, and with the code if it rejects with a `QuorateError` of the SDK or of a

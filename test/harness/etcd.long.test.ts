@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { requirePeer, startMembers, useMembers } from './etcd.js';
-import { RawClient } from './raw-client.js';
+import { requirePeer, startMembers, useMembers } from './etcd.ts';
+import { RawClient } from './raw-client.ts';
 
 describe.skipIf(!requirePeer('etcd'))('the test harness for etcd processes', () => {
   const cluster = useMembers('etcd', 3);

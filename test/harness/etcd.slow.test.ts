@@ -1,6 +1,6 @@
 /** Tests how a suite behaves when a program that it requires is not installed. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { requirePeer } from './etcd.js';
+import { requirePeer } from './etcd.ts';
 
 describe('requirePeer (checks for programs that tests need)', () => {
   afterEach(() => vi.unstubAllEnvs());

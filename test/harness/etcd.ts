@@ -8,11 +8,11 @@ import { homedir, tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll } from 'vitest';
-import { freePort } from './ports.js';
-import { type RunningProcess, startProcess } from './process.js';
-import { RawClient } from './raw-client.js';
-import { needsInstalled } from './requirements.js';
-import { isNightly } from './seed.js';
+import { freePort } from './ports.ts';
+import { type RunningProcess, startProcess } from './process.ts';
+import { RawClient } from './raw-client.ts';
+import { needsInstalled } from './requirements.ts';
+import { isNightly } from './seed.ts';
 
 /** `etcd` is the reference release, 3.5. `etcd 3.4` is the program on the PATH. */
 export type Program = 'etcd' | 'etcd 3.4' | 'quorate';
@@ -66,7 +66,7 @@ const SOURCES = {
   'kube-apiserver': 'scripts/conda-tool.sh kube-apiserver',
   nginx: 'scripts/conda-tool.sh nginx',
   promtool: 'Debian: prometheus',
-  quorate: 'npm run prepare',
+  quorate: 'npm run build',
   strace: 'Debian: strace',
 } as const;
 

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import type { ArmedFaults, Direction } from './random-faults.js';
+import type { ArmedFaults, Direction } from './random-faults.ts';
 
 /** Observes the bytes of one connection just before the proxy forwards them. */
 export type Tap = Readonly<Record<Direction, (bytes: Buffer) => void>>;

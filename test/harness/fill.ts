@@ -1,7 +1,7 @@
 /** Loads many keys quickly, in batched transactions. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { PutRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
-import { RawClient } from './raw-client.js';
+import { PutRequest, TxnRequest } from '../../proto/gen/etcd/kv.ts';
+import { RawClient } from './raw-client.ts';
 
 /** etcd's default limit on operations per transaction. */
 const PUTS_A_TXN = 128;

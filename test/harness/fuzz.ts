@@ -5,7 +5,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import * as fc from 'fast-check';
-import { firstSeed, runs } from './seed.js';
+import { firstSeed, runs } from './seed.ts';
 
 const HANG_MS = 30_000;
 /** Per input. Far above what any parser needs for these inputs, because garbage counts too. */

@@ -1,5 +1,5 @@
 /** Checks whether live clients have kept their locks through a fault. */
-import type { Client, Grant } from '../../client/index.js';
+import type { Client, Grant } from '../../client/index.ts';
 
 /** The keepalive interval of a lock with the default TTL, rounded up. */
 export const KEEPALIVE_MS = 3_400;

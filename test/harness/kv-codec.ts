@@ -6,8 +6,8 @@ import {
   type RangeResponse,
   type ResponseOp,
   TxnRequest,
-} from '@quorate/proto/etcd/kv.js';
-import type { Compare, OpAnswer, Range, RangeAnswer, Txn, TxnOp } from '../verification/checkers/operation.js';
+} from '../../proto/gen/etcd/kv.ts';
+import type { Compare, OpAnswer, Range, RangeAnswer, Txn, TxnOp } from '../verification/checkers/operation.ts';
 
 export function rangeRequestFrom(range: Omit<Range, 'kind'>, isSerializable: boolean): RangeRequest {
   return RangeRequest.fromPartial({

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { rm, symlink } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { cacheFolder, checkoutCache } from './cached-folder.js';
-import { npmEnvironment } from './package.js';
-import { needsInstalled, needsLinuxX64 } from './requirements.js';
+import { cacheFolder, checkoutCache } from './cached-folder.ts';
+import { npmEnvironment } from './package.ts';
+import { needsInstalled, needsLinuxX64 } from './requirements.ts';
 
 const run = promisify(execFile);
 const installTimeoutMs = 180_000;

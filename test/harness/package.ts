@@ -1,9 +1,10 @@
 /** Packs the published packages, and installs `quorate` into a project, as a user would. */
 import { execFile } from 'node:child_process';
-import { copyFile, cp, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
+import { hash } from 'node:crypto';
+import { copyFile, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { cacheFolder, checkoutCache } from './cached-folder.js';
+import { cacheFolder, checkoutCache } from './cached-folder.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -17,14 +18,28 @@ export function npmEnvironment(): NodeJS.ProcessEnv {
   return { ...process.env, NODE_EXTRA_CA_CERTS: REGISTRY_CA_CERTS ?? NODE_EXTRA_CA_CERTS };
 }
 
-/** Links the packages of one `node_modules` folder of the checkout into the same folder of `copy`, a copy of the sources. */
-export async function linkPackages(folder: string, copy: string): Promise<void> {
-  await mkdir(join(copy, folder), { recursive: true });
-  for (const name of await readdir(join(root, folder))) {
-    const [from, to] = [join(root, folder, name), join(copy, folder, name)];
-    // The links to our own workspaces are relative, so their copies point into `copy`.
-    await (name === '@quorate' ? cp(from, to, { recursive: true, verbatimSymlinks: true }) : symlink(from, to));
-  }
+/** Links the checkout's installed packages into `copy`, a copy of the sources. */
+export async function linkPackages(copy: string): Promise<void> {
+  const [from, to] = [join(root, 'node_modules'), join(copy, 'node_modules')];
+  await mkdir(to, { recursive: true });
+  for (const name of await readdir(from)) await symlink(join(from, name), join(to, name));
+}
+
+/** Installs the lock file in `source`, once per `npm ci` of the checkout. Returns the resulting `node_modules` folder. */
+export async function installLocked(source: string): Promise<string> {
+  const place = join(checkoutCache, 'locked', hash('sha256', await readFile(join(source, 'package-lock.json'))));
+  await cacheFolder(place, async (folder) => {
+    for (const file of ['package.json', 'package-lock.json']) await copyFile(join(source, file), join(folder, file));
+    const args = ['ci', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund'];
+    await run('npm', args, { cwd: folder, env: npmEnvironment() });
+  });
+  return join(place, 'node_modules');
+}
+
+/** Returns the path of `tsc` in a major version of TypeScript. Version 6 is the one that TypeDoc uses. */
+export async function compilerOf(version: 6 | 7): Promise<string> {
+  const packages = version === 7 ? join(root, 'node_modules') : await installLocked(join(root, 'scripts/api-docs'));
+  return join(packages, '.bin/tsc');
 }
 
 /** Writes the tarball of `quorate` into `destination` and returns its path. */

@@ -2,7 +2,7 @@
  * Random connection faults for `FaultProxy`, at every point where a request or a response can be lost. The seed decides
  * which faults occur. The traffic at that moment decides which connection each fault hits.
  */
-import type { Random } from '../../server/lib/random.js';
+import type { Random } from '../../server/lib/random.ts';
 
 export const faultKinds = [
   /** The request is dropped and the connection is cut. */

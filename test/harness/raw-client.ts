@@ -26,9 +26,11 @@ export type RawAnswer =
 
 export class RawClient {
   readonly #client: Client;
+  readonly endpoint: string;
 
   /** `endpoint` is host:port. */
-  constructor(readonly endpoint: string) {
+  constructor(endpoint: string) {
+    this.endpoint = endpoint;
     this.#client = new Client(endpoint, credentials.createInsecure(), options);
   }
 

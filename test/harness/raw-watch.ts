@@ -1,7 +1,7 @@
 /** A single watcher on its own gRPC connection, which bypasses the SDK and passes on each response as it arrives. */
 import { once } from 'node:events';
 import { Client, credentials } from '@grpc/grpc-js';
-import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { WatchCreateRequest, WatchRequest, WatchResponse } from '../../proto/gen/etcd/watch.ts';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 

@@ -1,6 +1,6 @@
 /** Conditions for `describe.runIf` and `it.runIf`. They record why tests are skipped, for the list at the end of a run. */
 import { TestRunner } from 'vitest';
-import { isNightly } from './seed.js';
+import { isNightly } from './seed.ts';
 
 declare module 'vitest' {
   interface TaskMeta {

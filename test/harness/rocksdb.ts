@@ -1,5 +1,5 @@
-import { rocksdbRefusal, thisHost } from '../../server/storage/choose-engine.js';
-import { needs } from './requirements.js';
+import { rocksdbRefusal, thisHost } from '../../server/storage/choose-engine.ts';
+import { needs } from './requirements.ts';
 
 /** The condition of tests that need the optional package `rocksdb`. */
 export const needsRocksdb = (): boolean =>

@@ -1,7 +1,7 @@
 /** Configures a member for mutual TLS on its client and peer ports. */
 import { join } from 'node:path';
-import type { Authority } from './certificates.js';
-import type { MemberSpec } from './etcd.js';
+import type { Authority } from './certificates.ts';
+import type { MemberSpec } from './etcd.ts';
 
 /**
  * Returns the TLS flags. The certificate and key must be `member.pem` and `member.key` in the authority's directory.

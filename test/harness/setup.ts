@@ -1,8 +1,8 @@
 /** Runs before each test file. */
 import * as fc from 'fast-check';
-import { firstSeed, runs } from './seed.js';
-import { failOnWarnings } from './warnings.js';
-import './worker-end.js';
+import { firstSeed, runs } from './seed.ts';
+import { failOnWarnings } from './warnings.ts';
+import './worker-end.ts';
 
 failOnWarnings();
 

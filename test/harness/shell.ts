@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { expect } from 'vitest';
-import { isCriticalOnlyForLatency } from './busy-machine.js';
+import { isCriticalOnlyForLatency } from './busy-machine.ts';
 
 export interface Shell {
   /** Runs a script and returns its output. Fails the test if any command in the script fails. */

@@ -11,7 +11,7 @@ const worker = `
 `;
 
 it('a test worker removes its temporary files on SIGTERM', async () => {
-  const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', worker]);
+  const child = spawn(process.execPath, ['--input-type=module', '--eval', worker]);
   const ended = once(child, 'exit');
   const [line] = (await Promise.race([once(child.stdout, 'data'), ended])) as [Buffer];
   const folder = line.toString().trim();

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterAll, afterEach, expect, it } from 'vitest';
-import { loadConfig } from '../../server/config/config.js';
-import type { Environment } from '../../server/config/config-sources.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
+import { loadConfig } from '../../server/config/config.ts';
+import type { Environment } from '../../server/config/config-sources.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
 
 const PASSWORD = ' "s3cret:"';
 const FLAGS = ['--listen-client-urls=http://127.0.0.1:0', '--listen-peer-urls=http://127.0.0.1:0'];

@@ -1,12 +1,12 @@
 /** A member that bootstrapped a cluster alone loses its disk. Only the members that joined later know that cluster. */
 import { afterEach, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { changeMembership, idOf, memberAdd, memberRemove, untilVoting } from './members-client.js';
+import { connect } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { changeMembership, idOf, memberAdd, memberRemove, untilVoting } from './members-client.ts';
 
 const running = new Map<string, Promise<RunningServer>>();
 const lines: string[] = [];

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { createAdmin } from '../../client/index.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { Authority } from '../harness/certificates.js';
+import { createAdmin } from '../../client/index.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { Authority } from '../harness/certificates.ts';
 
 it.each(['builtin', 'grpc-js'])('a member with --grpc-server=%s reports the waits of new clients', async (kind) => {
   const authority = new Authority();

@@ -5,15 +5,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
-import { connect } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { importEtcd } from '../../server/import-etcd.js';
-import { runCtl } from '../ctl/fake-host.js';
-import { Authority } from '../harness/certificates.js';
-import { newerEtcdFolder, planMembers, requirePeer, startMember, untilServing } from '../harness/etcd.js';
-import { freePort } from '../harness/ports.js';
-import type { RunningProcess } from '../harness/process.js';
-import { runCommand } from './restoring.js';
+import { connect } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { importEtcd } from '../../server/import-etcd.ts';
+import { runCtl } from '../ctl/fake-host.ts';
+import { Authority } from '../harness/certificates.ts';
+import { newerEtcdFolder, planMembers, requirePeer, startMember, untilServing } from '../harness/etcd.ts';
+import { freePort } from '../harness/ports.ts';
+import type { RunningProcess } from '../harness/process.ts';
+import { runCommand } from './restoring.ts';
 
 type Variables = Record<string, string>;
 

@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { needsRocksdb } from '../harness/rocksdb.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { type Client, connect } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { needsRocksdb } from '../harness/rocksdb.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 let folder: string;
 beforeEach(async () => {

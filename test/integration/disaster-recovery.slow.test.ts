@@ -2,15 +2,15 @@
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, vi } from 'vitest';
-import { StartupPeerPort } from '../../server/bootstrap/cluster-info.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import { restore } from '../../server/restore.js';
-import { runCtl } from '../ctl/fake-host.js';
-import { ALONE, machines, NAMES, read, write, writeUnderLock } from './machines.js';
-import { callMember, idOf, memberList, untilVoting } from './members-client.js';
-import { backUp } from './restoring.js';
+import { StartupPeerPort } from '../../server/bootstrap/cluster-info.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import { restore } from '../../server/restore.ts';
+import { runCtl } from '../ctl/fake-host.ts';
+import { ALONE, machines, NAMES, read, write, writeUnderLock } from './machines.ts';
+import { callMember, idOf, memberList, untilVoting } from './members-client.ts';
+import { backUp } from './restoring.ts';
 
 const POD = { joinsByItself: true };
 

@@ -3,15 +3,15 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import type { ExitReason } from '../../server/host/exit-codes.js';
-import { type Logger, silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { StateMachine } from '../../server/state/state-machine.js';
-import { memberFlags } from '../harness/member-flags.js';
-import { freePort } from '../harness/ports.js';
+import { connect } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { ExitReason } from '../../server/host/exit-codes.ts';
+import { type Logger, silentLogger } from '../../server/lib/logger.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { StateMachine } from '../../server/state/state-machine.ts';
+import { memberFlags } from '../harness/member-flags.ts';
+import { freePort } from '../harness/ports.ts';
 
 type Options = Readonly<Record<string, string | number | boolean>>;
 

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { networkInterfaces } from 'node:os';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createConfig, startServer } from '../../server/index.js';
-import { Authority } from '../harness/certificates.js';
-import { freePort } from '../harness/ports.js';
+import { createConfig, startServer } from '../../server/index.ts';
+import { Authority } from '../harness/certificates.ts';
+import { freePort } from '../harness/ports.ts';
 
 const ANY_PORT = 'http://127.0.0.1:0';
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));

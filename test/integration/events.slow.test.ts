@@ -1,11 +1,11 @@
 /** `quoratectl events`, the Events screen and the charts against three real members with authentication. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../client/index.js';
-import type { Sample, Table, ViewReply } from '../../console/protocol.js';
-import { createConfig, type RunningServer, startServer } from '../../server/index.js';
-import { runCtl } from '../ctl/fake-host.js';
-import { requirePeer } from '../harness/etcd.js';
-import { freePort } from '../harness/ports.js';
+import { type Client, connect } from '../../client/index.ts';
+import type { Sample, Table, ViewReply } from '../../console/protocol.ts';
+import { createConfig, type RunningServer, startServer } from '../../server/index.ts';
+import { runCtl } from '../ctl/fake-host.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { freePort } from '../harness/ports.ts';
 
 describe.runIf(requirePeer('quorate'))('the history of a cluster', () => {
   let servers: RunningServer[];

@@ -2,10 +2,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { createConfig } from '../../server/config/config.js';
-import { startServer } from '../../server/server.js';
-import { OwnFile } from '../../server/storage/data-dir/own-file.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { createConfig } from '../../server/config/config.ts';
+import { startServer } from '../../server/server.ts';
+import { OwnFile } from '../../server/storage/data-dir/own-file.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 it('a member stops although the write of its revision times hangs', async () => {
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-hung-write-'));

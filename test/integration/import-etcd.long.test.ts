@@ -6,16 +6,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import { importEtcd } from '../../server/import-etcd.js';
-import { startServer } from '../../server/server.js';
-import { Authority } from '../harness/certificates.js';
-import { until } from '../harness/cluster.js';
-import { newerEtcdFolder, requirePeer, useMembers } from '../harness/etcd.js';
-import { ANY_PORTS, freePort } from '../harness/ports.js';
-import { type RunningProcess, startProcess } from '../harness/process.js';
-import { backUp, runCommand, runRestore } from './restoring.js';
+import { connect } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import { importEtcd } from '../../server/import-etcd.ts';
+import { startServer } from '../../server/server.ts';
+import { Authority } from '../harness/certificates.ts';
+import { until } from '../harness/cluster.ts';
+import { newerEtcdFolder, requirePeer, useMembers } from '../harness/etcd.ts';
+import { ANY_PORTS, freePort } from '../harness/ports.ts';
+import { type RunningProcess, startProcess } from '../harness/process.ts';
+import { backUp, runCommand, runRestore } from './restoring.ts';
 
 describe.skipIf(!requirePeer('etcd 3.5'))('quorate import-etcd', () => {
   let [folder, endpoint, lease] = ['', '', ''];

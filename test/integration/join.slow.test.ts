@@ -2,16 +2,16 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { createConfig } from '../../server/config/config.js';
-import { joinCluster } from '../../server/bootstrap/join.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import { systemClock } from '../../server/lib/clock.js';
-import { UNLIMITED } from '../../server/rpc/call/partial-message.js';
-import { MethodRegistry } from '../../server/rpc/call/registry.js';
-import { GrpcJsServer } from '../../server/rpc/grpc-js/server.js';
-import { serveAdmission, serveDescription } from '../../server/rpc/peer/describe.js';
-import { encodeDescription } from '../../server/storage/codec/description.js';
-import { freePort } from '../harness/ports.js';
+import { createConfig } from '../../server/config/config.ts';
+import { joinCluster } from '../../server/bootstrap/join.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import { systemClock } from '../../server/lib/clock.ts';
+import { UNLIMITED } from '../../server/rpc/call/partial-message.ts';
+import { MethodRegistry } from '../../server/rpc/call/registry.ts';
+import { GrpcJsServer } from '../../server/rpc/grpc-js/server.ts';
+import { serveAdmission, serveDescription } from '../../server/rpc/peer/describe.ts';
+import { encodeDescription } from '../../server/storage/codec/description.ts';
+import { freePort } from '../harness/ports.ts';
 
 async function listen(methods: MethodRegistry, port: number): Promise<void> {
   const server = new GrpcJsServer({

@@ -1,12 +1,12 @@
 /** Helpers that call etcd's Cluster and Maintenance APIs on a member. */
 import { Client, credentials } from '@grpc/grpc-js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { ClusterDefinition } from '../../proto/gen/etcd/cluster.ts';
+import { MaintenanceDefinition } from '../../proto/gen/etcd/maintenance.ts';
 import { expect } from 'vitest';
-import type { RunningServer } from '../../server/host/running-server.js';
-import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
-import { settleTimeoutMs, until } from '../harness/cluster.js';
-import { callOn } from '../server/rpc/call-on.js';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import type { UnaryMethod } from '../../server/rpc/call/unary-calls.ts';
+import { settleTimeoutMs, until } from '../harness/cluster.ts';
+import { callOn } from '../server/rpc/call-on.ts';
 
 export const { memberList, memberAdd, memberRemove, memberPromote, memberUpdate } = ClusterDefinition.methods;
 

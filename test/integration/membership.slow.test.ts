@@ -1,10 +1,10 @@
 /** Tests adding, replacing and removing members of a running cluster. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { connect, type Client as Sdk } from '../../client/index.js';
-import { createConfig, type ServerConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
+import { connect, type Client as Sdk } from '../../client/index.ts';
+import { createConfig, type ServerConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
 import {
   callMember,
   changeMembership,
@@ -15,7 +15,7 @@ import {
   memberRemove,
   memberUpdate,
   untilVoting,
-} from './members-client.js';
+} from './members-client.ts';
 
 interface MemberSpec {
   readonly name: string;

@@ -1,13 +1,12 @@
 /** The SDK, `quoratectl` and the console with the endpoints of two real clusters. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, type ConnectOptions, createAdmin, createClient } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { runCtl } from '../ctl/fake-host.js';
-import { requirePeer, startMembers } from '../harness/etcd.js';
-import { freePort } from '../harness/ports.js';
+import { type Client, connect, type ConnectOptions, createAdmin, createClient } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { runCtl } from '../ctl/fake-host.ts';
+import { requirePeer, startMembers } from '../harness/etcd.ts';
+import { freePort } from '../harness/ports.ts';
 
-const BUILT_SDK = new URL('../../client/dist/index.js', import.meta.url).href;
 const AUTH = { user: 'root', password: 'secret' };
 const REFUSED = { code: 'MULTIPLE_CLUSTERS', outcome: 'notApplied' };
 
@@ -49,9 +48,7 @@ async function enableAuth(address: string, password: string): Promise<void> {
 }
 
 async function connected(addresses: readonly string[], options: ConnectOptions = {}): Promise<Client> {
-  // Only the build contains the renewal thread.
-  const sdk: { connect: typeof connect } = options.leaseRenewer === 'worker' ? await import(BUILT_SDK) : { connect };
-  const client = await sdk.connect(addresses, { logger: silentLogger, connectTimeout: 60_000, ...options });
+  const client = await connect(addresses, { logger: silentLogger, connectTimeout: 60_000, ...options });
   onTestFinished(() => client.close({ timeout: 0 }));
   return client;
 }

@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { createConfig } from '../../server/config/config.js';
-import { parseEndpointUrl } from '../../server/lib/endpoint-url.js';
-import { systemClock } from '../../server/lib/clock.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
+import { createConfig } from '../../server/config/config.ts';
+import { parseEndpointUrl } from '../../server/lib/endpoint-url.ts';
+import { systemClock } from '../../server/lib/clock.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
 
 const names = ['a', 'b', 'c'] as const;
 let folder: string;

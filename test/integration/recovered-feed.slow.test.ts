@@ -3,11 +3,11 @@ import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect, type FeedBatch, type FeedSink } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import { startServer } from '../../server/server.js';
-import { ANY_PORTS } from '../harness/ports.js';
-import { backUp, runRestore } from './restoring.js';
+import { connect, type FeedBatch, type FeedSink } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import { startServer } from '../../server/server.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
+import { backUp, runRestore } from './restoring.ts';
 
 const NEW_KEYS = Array.from({ length: 10 }, (_, index) => `d/new${index}`);
 

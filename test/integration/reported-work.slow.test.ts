@@ -1,10 +1,10 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { silentLogger as logger } from '../../server/lib/logger.js';
-import { runCtl } from '../ctl/fake-host.js';
-import { requirePeer } from '../harness/etcd.js';
-import { freePort } from '../harness/ports.js';
+import { connect } from '../../client/index.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { silentLogger as logger } from '../../server/lib/logger.ts';
+import { runCtl } from '../ctl/fake-host.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { freePort } from '../harness/ports.ts';
 
 const PATIENCE = { timeout: 60_000, interval: 250 };
 

@@ -5,12 +5,12 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { connect, type PutResult, releaseLock } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { backUp, runRestore } from './restoring.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { connect, type PutResult, releaseLock } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { backUp, runRestore } from './restoring.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 let folder = '';
 let running: RunningServer[] = [];

@@ -1,9 +1,9 @@
 /** Helpers that take a backup over gRPC and run `quorate restore`. */
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
-import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
-import { systemClock } from '../../server/lib/clock.js';
-import { restore } from '../../server/restore.js';
-import type { RunningServer } from '../../server/host/running-server.js';
+import { SnapshotResponse } from '../../proto/gen/etcd/maintenance.ts';
+import { systemClock } from '../../server/lib/clock.ts';
+import { restore } from '../../server/restore.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
 
 export async function backUp(server: Pick<RunningServer, 'clientUrls'>): Promise<Buffer> {
   const client = new Client(new URL(server.clientUrls[0] ?? '').host, credentials.createInsecure());

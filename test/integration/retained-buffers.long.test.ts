@@ -10,11 +10,11 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { type Client, connect, put } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import { HeaderDecoder } from '../../server/rpc/http2/hpack-decoder.js';
-import { startServer } from '../../server/server.js';
-import { serveMember } from '../server/rpc/served-member.js';
+import { type Client, connect, put } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import { HeaderDecoder } from '../../server/rpc/http2/hpack-decoder.ts';
+import { startServer } from '../../server/server.ts';
+import { serveMember } from '../server/rpc/served-member.ts';
 
 const BLOCK_BYTES = 64 * 1024;
 const COUNT = 20;

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { exitCodes, FatalError, type ExitReason } from '../../server/host/exit-codes.js';
-import { InvariantError } from '../../common/assert.js';
-import type { Clock } from '../../server/lib/clock.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { run, stopTimeoutMs, type HostProcess } from '../../server/run.js';
+import { exitCodes, FatalError, type ExitReason } from '../../server/host/exit-codes.ts';
+import { InvariantError } from '../../common/assert.ts';
+import type { Clock } from '../../server/lib/clock.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { run, stopTimeoutMs, type HostProcess } from '../../server/run.ts';
 
 class FakeProcess implements HostProcess {
   environment = {};
@@ -14,8 +14,11 @@ class FakeProcess implements HostProcess {
   signal: (name: string) => void = () => undefined;
   uncaught: (error: unknown) => void = () => undefined;
   timers: { readonly callback: () => void; readonly ms: number }[] = [];
+  readonly args: readonly string[];
 
-  constructor(readonly args: readonly string[] = []) {}
+  constructor(args: readonly string[] = []) {
+    this.args = args;
+  }
 
   readonly clock: Clock = {
     now: () => 0,

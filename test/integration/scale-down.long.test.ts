@@ -5,12 +5,12 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
-import { callMember, changeMembership, memberList, memberRemove } from './members-client.js';
+import { connect } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
+import { callMember, changeMembership, memberList, memberRemove } from './members-client.ts';
 
 const BOOTSTRAP_SIZE = 3;
 

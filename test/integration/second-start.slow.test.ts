@@ -4,11 +4,11 @@ import { readdirSync, rmSync } from 'node:fs';
 import { createServer, Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { describe, it, vi } from 'vitest';
-import { ENGINES } from '../server/storage/member-kit.js';
-import { createConfig } from '../../server/config/config.js';
-import { startServer } from '../../server/server.js';
-import { memberFlags } from '../harness/member-flags.js';
-import { ALONE, machines, read, url, write } from './machines.js';
+import { ENGINES } from '../server/storage/member-kit.ts';
+import { createConfig } from '../../server/config/config.ts';
+import { startServer } from '../../server/server.ts';
+import { memberFlags } from '../harness/member-flags.ts';
+import { ALONE, machines, read, url, write } from './machines.ts';
 
 describe.concurrent('the second start of a running member', () => {
   it.for(ENGINES)('changes no file of %s, even if LOCK was deleted', async (engine, context) => {

@@ -3,14 +3,14 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import type { OptionName } from '../../server/config/config-options.js';
-import type { Logger } from '../../server/lib/logger.js';
-import type { RunningServer } from '../../server/host/running-server.js';
-import { startServer } from '../../server/server.js';
-import { Authority } from '../harness/certificates.js';
-import { freePort } from '../harness/ports.js';
+import { connect } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import type { OptionName } from '../../server/config/config-options.ts';
+import type { Logger } from '../../server/lib/logger.ts';
+import type { RunningServer } from '../../server/host/running-server.ts';
+import { startServer } from '../../server/server.ts';
+import { Authority } from '../harness/certificates.ts';
+import { freePort } from '../harness/ports.ts';
 import {
   callMember,
   changeMembership,
@@ -19,7 +19,7 @@ import {
   memberList,
   memberUpdate,
   untilVoting,
-} from './members-client.js';
+} from './members-client.ts';
 
 /** Long client timeouts, for a busy machine. */
 const LONG_TIMEOUTS = { timeout: 60_000, connectTimeout: 60_000 };

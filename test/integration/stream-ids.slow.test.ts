@@ -2,12 +2,12 @@
 import http2, { type ClientHttp2Session } from 'node:http2';
 import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type CallStatus, connect, GrpcTransport, put } from '../../client/index.js';
-import { createConfig } from '../../server/config/config.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import { GOAWAY_STREAM_ID } from '../../server/rpc/http2/frames.js';
-import { startServer } from '../../server/server.js';
-import { freePort } from '../harness/ports.js';
+import { type CallStatus, connect, GrpcTransport, put } from '../../client/index.ts';
+import { createConfig } from '../../server/config/config.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import { GOAWAY_STREAM_ID } from '../../server/rpc/http2/frames.ts';
+import { startServer } from '../../server/server.ts';
+import { freePort } from '../harness/ports.ts';
 
 const LAST_ID = 2 ** 31 - 1;
 const STATUS = '/etcdserverpb.Maintenance/Status';

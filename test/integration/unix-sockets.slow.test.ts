@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { connect, createAdmin } from '../../client/index.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { runCtl } from '../ctl/fake-host.js';
-import { Authority } from '../harness/certificates.js';
-import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
+import { connect, createAdmin } from '../../client/index.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { runCtl } from '../ctl/fake-host.ts';
+import { Authority } from '../harness/certificates.ts';
+import { newerEtcdFolder, requirePeer } from '../harness/etcd.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-unix-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

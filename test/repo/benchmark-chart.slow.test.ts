@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { benchmarkChart } from '../../scripts/benchmark-chart.js';
+import { benchmarkChart } from '../../scripts/benchmark-chart.ts';
 
 const read = (name: string) => readFileSync(new URL(`../../docs/${name}`, import.meta.url), 'utf8');
 

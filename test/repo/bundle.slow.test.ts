@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { bundleCommand } from '../../scripts/bundle.js';
+import { bundleCommand } from '../../scripts/bundle.ts';
 
 it('the bundler escapes all characters outside Latin-1 without changing what regular expressions match', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-bundle-'));

@@ -4,8 +4,8 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { build, type BuildOptions } from 'esbuild';
 import { describe, expect, it } from 'vitest';
-import * as sources from '../../client/index.js';
-import { clientEntryPoints } from '../../scripts/entry-points.js';
+import * as sources from '../../client/index.ts';
+import { clientEntryPoints } from '../../scripts/entry-points.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const clientPackage = join(root, 'client/dist/package');

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { useMembers } from '../harness/etcd.js';
-import { npmEnvironment, pack, packClient, preferNpmCache } from '../harness/package.js';
+import { useMembers } from '../harness/etcd.ts';
+import { compilerOf, npmEnvironment, pack, packClient, preferNpmCache } from '../harness/package.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -87,12 +87,12 @@ describe('@quorate/client alone', () => {
 
 describe('@quorate/client with quorate/testing', () => {
   it.each([
-    { file: 'app.mts', version: 7, tsc: 'node_modules/.bin/tsc' },
-    { file: 'app.cts', version: 6, tsc: 'scripts/api-docs/node_modules/.bin/tsc' },
-  ])('compiles $file with TypeScript $version, and passes its tests', async ({ file, tsc }) => {
+    { file: 'app.mts', version: 7 },
+    { file: 'app.cts', version: 6 },
+  ] as const)('compiles $file with TypeScript $version, and passes its tests', async ({ file, version }) => {
     await copyFile(join(root, 'test/testdata/client-app.ts'), join(both, file));
     const flags = '--strict --skipLibCheck --experimentalDecorators --types node --module nodenext --target es2023';
-    expect.soft(await outputOf(both, join(root, tsc), ...flags.split(' '), file)).toBe('');
+    expect.soft(await outputOf(both, await compilerOf(version), ...flags.split(' '), file)).toBe('');
     const compiled = file.replace(/ts$/, 'js');
     expect(
       await outputOf(both, process.execPath, '--no-experimental-require-module', '--disable-warning=DEP0205', compiled),

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { requirePeer } from '../harness/etcd.js';
+import { requirePeer } from '../harness/etcd.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 

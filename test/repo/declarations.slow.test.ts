@@ -5,8 +5,8 @@ import { join, resolve } from 'node:path';
 import { type Node, SyntaxKind } from 'typescript/ast';
 import { API, type Project } from 'typescript/sync';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { stripInternals } from '../../scripts/declarations.js';
-import { entryPoints } from '../../scripts/entry-points.js';
+import { stripInternals } from '../../scripts/declarations.ts';
+import { entryPoints } from '../../scripts/entry-points.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-declarations-')));

@@ -2,12 +2,12 @@
 import { readFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { expect, it } from 'vitest';
-import { markdownFiles } from '../client/doc-blocks.js';
+import { markdownFiles } from '../client/doc-blocks.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const { files }: { files: readonly string[] } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const SCRIPT_OR_PATH =
-  /\bnpm (?:start|run \S+)|(?<![\w-])(?:(?:server|ctl|client|testing)\/(?:dist\/|\S+\.ts)|(?:deploy|scripts|examples)\/)[\w./-]*/g;
+  /\bnpm (?:start|run \S+)|(?<![\w-])(?:(?:server|ctl|client|testing)\/(?:dist\/|\S+\.c?ts)|(?:deploy|scripts|examples)\/)[\w./-]*/g;
 
 /** Benchmarks and the image's build need the sources. */
 const NEEDS_CHECKOUT: Readonly<Record<string, RegExp>> = {
@@ -20,7 +20,7 @@ function missingFromPackage(script: string): readonly string[] {
   return (script.match(SCRIPT_OR_PATH) ?? []).filter((used) => !files.some((folder) => used.startsWith(`${folder}/`)));
 }
 
-it.each(['node ../server/dist/quorate.cjs', 'tsx ctl/main.ts', 'npm start', 'npm run cluster', 'cat deploy/README.md'])(
+it.each(['node ../server/quorate.cts', 'node ctl/main.ts', 'npm start', 'npm run cluster', 'cat deploy/README.md'])(
   'the check of the manual detects that `%s` needs a checkout',
   (script) => {
     expect(missingFromPackage(script)).toHaveLength(1);

@@ -23,8 +23,8 @@ import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
-import { linkCommands, linkPackages, pack, unpackPackage } from '../harness/package.js';
+import { newerEtcdFolder, requirePeer } from '../harness/etcd.ts';
+import { linkCommands, linkPackages, pack, unpackPackage } from '../harness/package.ts';
 
 /** A background member of a failed block would hide the block's output, and dial the members of later pages. */
 const stopJobsOnExit = "trap 'jobs -pr | xargs -r kill || true' EXIT\n";
@@ -73,16 +73,15 @@ const pages = (await Promise.all(paths.map(readPage))).toSorted((a, b) => rank(a
 
 /** Copies the sources and the build output into a new git repository, and links the installed packages. */
 async function copyCheckout(target: string): Promise<void> {
-  // site.long.test.ts may be replacing the generated files of the site.
+  // site.long.test.ts may be replacing the generated files of the site and the API reference.
   const generated = await gitFiles('--others', '--ignored', '--directory');
-  const ignored = generated.filter((path) => !path.startsWith('scripts/site/'));
+  const ignored = generated.filter((path) => !path.startsWith('scripts/'));
   const sources = await gitFiles('--cached', '--others', ':!test/');
-  const built = ignored.filter((path) => /(^|\/)dist\/$|\.tsbuildinfo$/.test(path) && !path.startsWith('test/'));
-  // With the original timestamps, `tsc -b` has nothing to rebuild.
-  const options = { recursive: true, preserveTimestamps: true, verbatimSymlinks: true };
+  const built = ignored.filter((path) => /(^|\/)dist\/$/.test(path));
+  const options = { recursive: true, verbatimSymlinks: true };
   await Promise.all([...sources, ...built].map((path) => cp(join(root, path), join(target, path), options)));
 
-  for (const folder of ignored.filter((path) => path.endsWith('node_modules/'))) await linkPackages(folder, target);
+  await linkPackages(target);
   await run('git', ['init', '--quiet'], { cwd: target });
   await run('git', ['add', '--all'], { cwd: target });
 }

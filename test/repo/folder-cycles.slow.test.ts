@@ -6,11 +6,11 @@ import { expect, it } from 'vitest';
 const root = resolve(import.meta.dirname, '../..');
 
 /** Returns `a -> b` for each import, where a and b are the sibling folders at which the two paths diverge. */
-function folderImports(workspace: string): ReadonlySet<string> {
+function folderImports(part: string): ReadonlySet<string> {
   const edges = new Set<string>();
-  for (const name of readdirSync(join(root, workspace), { recursive: true, encoding: 'utf8' })) {
+  for (const name of readdirSync(join(root, part), { recursive: true, encoding: 'utf8' })) {
     if (!name.endsWith('.ts') || /^(dist|node_modules)\b/.test(name)) continue;
-    const file = join(root, workspace, name);
+    const file = join(root, part, name);
     const from = relative(root, dirname(file)).split(sep);
     for (const [, path = ''] of readFileSync(file, 'utf8').matchAll(/(?:from |import\()'(\.[^']+)'/g)) {
       const to = relative(root, dirname(resolve(dirname(file), path))).split(sep);
@@ -23,8 +23,8 @@ function folderImports(workspace: string): ReadonlySet<string> {
   return edges;
 }
 
-it.each(['server', 'client', 'ctl'])('no two folders of %s import each other', (workspace) => {
-  const edges = folderImports(workspace);
+it.each(['server', 'client', 'ctl'])('no two folders of %s import each other', (part) => {
+  const edges = folderImports(part);
   expect(edges.size).toBeGreaterThan(10);
   expect([...edges].filter((edge) => edges.has(edge.split(' -> ').reverse().join(' -> ')))).toEqual([]);
 });

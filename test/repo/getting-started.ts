@@ -2,8 +2,8 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { expect } from 'vitest';
-import { freePorts } from '../harness/ports.js';
-import { startShell } from '../harness/shell.js';
+import { freePorts } from '../harness/ports.ts';
+import { startShell } from '../harness/shell.ts';
 
 /** Returns the page's worker program and its shell blocks after the installation, with free ports substituted. */
 async function readTutorial(): Promise<{ readonly worker: string; readonly scripts: readonly string[] }> {

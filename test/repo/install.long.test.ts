@@ -8,12 +8,12 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
-import { newestNpmPath } from '../harness/node-release.js';
-import { npmEnvironment, preferNpmCache } from '../harness/package.js';
-import { startProcess } from '../harness/process.js';
-import { isNightly } from '../harness/seed.js';
-import { followGettingStarted } from './getting-started.js';
+import { memberArguments, planMembers, untilServing } from '../harness/etcd.ts';
+import { newestNpmPath } from '../harness/node-release.ts';
+import { npmEnvironment, preferNpmCache } from '../harness/package.ts';
+import { startProcess } from '../harness/process.ts';
+import { isNightly } from '../harness/seed.ts';
+import { followGettingStarted } from './getting-started.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { licensesOf } from '../../scripts/licenses.js';
+import { licensesOf } from '../../scripts/licenses.ts';
 
 const root = join(import.meta.dirname, '../..');
 const FOREIGN_CODE = [

@@ -1,26 +1,26 @@
 /** Every number in the tables of docs/reference/limits.md equals the constant that enforces it. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { SUBSCRIBERS_MAX, WATCHES_MAX } from '../../client/core/capacity.js';
-import { DURATION_MS_MAX } from '../../common/lock-duration.js';
-import { MIRROR_LIMITS } from '../../client/recipes/data/mirror.js';
-import { optionsSchema } from '../../server/config/config-options.js';
-import { HEAP_FULL, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
-import { LIMITS } from '../../server/node/limits.js';
-import * as auth from '../../server/state/auth/auth-limits.js';
-import * as grants from '../../server/state/grant/grant-limits.js';
-import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX } from '../../server/state/lease/lease-table.js';
-import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../../server/state/model/write-limits.js';
-import * as sessions from '../../server/state/session/session-limits.js';
-import { HOLD_MS_MAX, STALLED_MS_MAX, WATCH_LIMITS } from '../../server/watch/watch-limits.js';
+import { SUBSCRIBERS_MAX, WATCHES_MAX } from '../../client/core/capacity.ts';
+import { DURATION_MS_MAX } from '../../common/lock-duration.ts';
+import { MIRROR_LIMITS } from '../../client/recipes/data/mirror.ts';
+import { optionsSchema } from '../../server/config/config-options.ts';
+import { HEAP_FULL, USUAL_BUDGET } from '../../server/lib/memory-budget.ts';
+import { LIMITS } from '../../server/node/limits.ts';
+import * as auth from '../../server/state/auth/auth-limits.ts';
+import * as grants from '../../server/state/grant/grant-limits.ts';
+import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX } from '../../server/state/lease/lease-table.ts';
+import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../../server/state/model/write-limits.ts';
+import * as sessions from '../../server/state/session/session-limits.ts';
+import { HOLD_MS_MAX, STALLED_MS_MAX, WATCH_LIMITS } from '../../server/watch/watch-limits.ts';
 
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
 
 /** Reads a constant from the source, so that it can stay private. Its value is a product of numbers and powers. */
-function constant(file: string, name: string, workspace = 'server'): number {
+function constant(file: string, name: string, folder = 'server'): number {
   const pattern = new RegExp(`const ${name}(?:: number)? = (?:Math.min\\(\\s*)?([\\d_.* ]+)[;,]`);
-  const [, product] = pattern.exec(read(`${workspace}/${file}.ts`)) ?? [];
-  if (product === undefined) throw new Error(`${workspace}/${file}.ts has no numeric constant ${name}`);
+  const [, product] = pattern.exec(read(`${folder}/${file}.ts`)) ?? [];
+  if (product === undefined) throw new Error(`${folder}/${file}.ts has no numeric constant ${name}`);
   return product
     .replaceAll('_', '')
     .split(' * ')

@@ -3,11 +3,11 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { outputOf, untilPrinted } from '../client/integrations/frameworks/programs.js';
-import { settleTimeoutMs } from '../harness/cluster.js';
-import { pack, unpackPackage } from '../harness/package.js';
-import { freePorts } from '../harness/ports.js';
-import { type RunningProcess, startProcess } from '../harness/process.js';
+import { outputOf, untilPrinted } from '../client/integrations/frameworks/programs.ts';
+import { settleTimeoutMs } from '../harness/cluster.ts';
+import { pack, unpackPackage } from '../harness/package.ts';
+import { freePorts } from '../harness/ports.ts';
+import { type RunningProcess, startProcess } from '../harness/process.ts';
 
 const readme = await readFile(resolve(import.meta.dirname, '../../README.md'), 'utf8');
 const program = /<!-- docs: leader -->\n```js\n(.*?)```/s.exec(readme)?.[1] ?? '';

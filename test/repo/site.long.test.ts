@@ -1,15 +1,16 @@
 /** Builds the documentation site under a base path, and reads it in Chromium without a network. */
 import { execFile } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { root, sidebar } from '../../scripts/site/pages.js';
-import { markdownFiles } from '../client/doc-blocks.js';
-import { launch } from '../console/browser.js';
-import { requirePeer } from '../harness/etcd.js';
-import { npmEnvironment } from '../harness/package.js';
+import { root, sidebar } from '../../scripts/site/pages.ts';
+import { markdownFiles } from '../client/doc-blocks.ts';
+import { launch } from '../console/browser.ts';
+import { requirePeer } from '../harness/etcd.ts';
+import { npmEnvironment } from '../harness/package.ts';
 
 const ORIGIN = 'http://docs.test';
 const HOME = `${ORIGIN}/quorate/`;
@@ -147,5 +148,11 @@ describe.runIf(requirePeer('chromium'))('the documentation site', () => {
     await page.locator('.VPSidebar a[href$="/guides/locks.html"]').click();
     await page.getByRole('heading', { level: 1, name: 'Locks' }).waitFor();
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
+  });
+
+  it('has an API reference that also builds alone', { timeout: BUILD_TIMEOUT_MS }, async () => {
+    await rm(join(root, 'client/api-docs'), { recursive: true, force: true });
+    await promisify(execFile)('npm', ['run', 'docs:api'], { cwd: root, env: npmEnvironment() });
+    expect(readFileSync(join(root, 'client/api-docs/index.html'), 'utf8')).toContain('quorate/fence');
   });
 });

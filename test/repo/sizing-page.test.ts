@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { heapLimitFor, SHARE_WITH_ROOM } from '../../server/lib/memory-budget.js';
-import { KEY_BYTES, LIVE_KEY_BYTES, stringBytes } from '../../server/state/heap-bytes.js';
-import { REQUEST_WRITES_MAX } from '../../server/state/model/write-limits.js';
+import { heapLimitFor, SHARE_WITH_ROOM } from '../../server/lib/memory-budget.ts';
+import { KEY_BYTES, LIVE_KEY_BYTES, stringBytes } from '../../server/state/heap-bytes.ts';
+import { REQUEST_WRITES_MAX } from '../../server/state/model/write-limits.ts';
 
 const MIB = 1024 * 1024;
 const NAME_BYTES = 32;

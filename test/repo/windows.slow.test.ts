@@ -4,9 +4,9 @@ import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { connect } from '../../client/index.js';
-import { createConfig, startServer } from '../../server/index.js';
-import { ANY_PORTS } from '../harness/ports.js';
+import { connect } from '../../client/index.ts';
+import { createConfig, startServer } from '../../server/index.ts';
+import { ANY_PORTS } from '../harness/ports.ts';
 
 /** Windows refuses to sync a directory, or a file that was opened for reading only. */
 async function imitateWindows(): Promise<void> {
@@ -44,10 +44,13 @@ it('a member creates its data directory and restarts on a system without directo
   }
 });
 
-it.each(['prepare', 'start', 'cluster', 'test'])('cmd.exe finds every command of the npm script %s', (name) => {
-  const script: string = JSON.parse(readFileSync('package.json', 'utf8')).scripts[name];
-  const commands = script.split(/&&|\|\|/).map((command) => /[^\s(]+/.exec(command)?.[0]);
-  const isFound = (command = ''): boolean =>
-    command === 'node' || existsSync(`node_modules/.bin/${command}`) || existsSync(`${command}.cmd`);
-  expect(commands.filter((command) => !isFound(command))).toEqual([]);
-});
+it.each(['prepare', 'build', 'start', 'cluster', 'test'])(
+  'cmd.exe finds every command of the npm script %s',
+  (name) => {
+    const script: string = JSON.parse(readFileSync('package.json', 'utf8')).scripts[name];
+    const commands = script.split(/&&|\|\|/).map((command) => /[^\s(]+/.exec(command)?.[0]);
+    const isFound = (command = ''): boolean =>
+      command === 'node' || existsSync(`node_modules/.bin/${command}`) || existsSync(`${command}.cmd`);
+    expect(commands.filter((command) => !isFound(command))).toEqual([]);
+  },
+);

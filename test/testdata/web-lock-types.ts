@@ -1,5 +1,5 @@
 /** Compiled with lib.dom, which all other code does without. */
-import type { Client } from '@quorate/client';
+import type { Client } from 'quorate';
 
 declare const client: Client;
 declare const options: LockOptions;

@@ -1,11 +1,11 @@
 /** A TCP load balancer between the clients and the members of a test cluster. Create it before the clients. */
 import { onTestFinished, vi } from 'vitest';
-import type { Client } from '../../client/index.js';
-import type { Connection, Transport } from '../../client/transport/transport.js';
-import { ClientTransport } from '../../testing/client-transport.js';
-import type { VirtualCluster } from '../../testing/cluster.js';
-import type { TestCluster } from '../../testing/index.js';
-import type { ClientStream } from '../../testing/virtual/client-stream.js';
+import type { Client } from '../../client/index.ts';
+import type { Connection, Transport } from '../../client/transport/transport.ts';
+import { ClientTransport } from '../../testing/client-transport.ts';
+import type { VirtualCluster } from '../../testing/cluster.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import type { ClientStream } from '../../testing/virtual/client-stream.ts';
 
 // oxlint-disable-next-line typescript/unbound-method -- It is called with a transport as `this`.
 const connectDirectly = ClientTransport.prototype.connect;

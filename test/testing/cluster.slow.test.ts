@@ -1,8 +1,8 @@
 /** Tests the test cluster as an application's tests use it. */
 import { createServer } from 'node:http';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { put } from '../../client/index.js';
-import { type TestCluster, testCluster } from '../../testing/index.js';
+import { put } from '../../client/index.ts';
+import { type TestCluster, testCluster } from '../../testing/index.ts';
 
 const started: TestCluster[] = [];
 async function start(options = {}) {

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../client/index.js';
-import { deploy, explore, type TestCluster, trackCalls } from '../../testing/index.js';
-import { never, startCluster } from '../client/fixture.js';
-import { failureOf, finish, OPTIONS } from './instance-fixture.js';
+import type { Client } from '../../client/index.ts';
+import { deploy, explore, type TestCluster, trackCalls } from '../../testing/index.ts';
+import { never, startCluster } from '../client/fixture.ts';
+import { failureOf, finish, OPTIONS } from './instance-fixture.ts';
 
 const textsOf = (cluster: TestCluster) => cluster.timeline.slice(1).map((line) => line.slice(12));
 const ignore = () => undefined;

@@ -1,12 +1,12 @@
 /** Runs `explore` with deploys and failing calls on services whose author did not know how it places faults. */
 import { createRequire } from 'node:module';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import * as sdk from '../../client/index.js';
-import { explore, type TestCluster, trackCalls } from '../../testing/index.js';
-import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
-import { openPool } from '../client/integrations/fence/postgres-register.js';
-import { loadLibrary } from './installed-libraries.js';
-import { failureOf, OPTIONS } from './instance-fixture.js';
+import * as sdk from '../../client/index.ts';
+import { explore, type TestCluster, trackCalls } from '../../testing/index.ts';
+import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.ts';
+import { openPool } from '../client/integrations/fence/postgres-register.ts';
+import { loadLibrary } from './installed-libraries.ts';
+import { failureOf, OPTIONS } from './instance-fixture.ts';
 
 interface Service {
   readonly name: string;

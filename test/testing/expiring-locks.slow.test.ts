@@ -1,6 +1,6 @@
 /** Expiring locks in the timeline and the report of the test cluster. */
 import { expect, it, onTestFinished } from 'vitest';
-import { explore, testCluster } from '../../testing/index.js';
+import { explore, testCluster } from '../../testing/index.ts';
 
 it('the timeline shows an expiry, and no deadlock that it ends', async () => {
   const cluster = await testCluster({ members: 1 });

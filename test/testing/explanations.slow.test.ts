@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, workSet } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { explore } from '../../testing/index.js';
-import { aborted, never, startCluster } from '../client/fixture.js';
-import { failureOf, OPTIONS } from './instance-fixture.js';
+import { type Client, workSet } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { explore } from '../../testing/index.ts';
+import { aborted, never, startCluster } from '../client/fixture.ts';
+import { failureOf, OPTIONS } from './instance-fixture.ts';
 
 const EVERY_2_S = { rule: '*/2 * * * * *', timezone: 'UTC' };
 const NO_FAULTS = { ...OPTIONS, seeds: 1, faults: [] };

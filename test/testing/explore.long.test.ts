@@ -4,8 +4,8 @@ import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Client } from '../../client/index.js';
-import { type ExploreOptions, explore, type Fault, ScenarioError, type TestCluster } from '../../testing/index.js';
+import type { Client } from '../../client/index.ts';
+import { type ExploreOptions, explore, type Fault, ScenarioError, type TestCluster } from '../../testing/index.ts';
 
 const failureOf = (...args: Parameters<typeof explore>): Promise<ScenarioError> =>
   explore(...args).then(

@@ -2,10 +2,10 @@ import { createRequire } from 'node:module';
 import { Redis } from 'ioredis';
 import type { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import * as sdk from '../../client/index.js';
-import { explore, type TestCluster, trackCalls } from '../../testing/index.js';
-import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
-import { openPool } from '../client/integrations/fence/postgres-register.js';
+import * as sdk from '../../client/index.ts';
+import { explore, type TestCluster, trackCalls } from '../../testing/index.ts';
+import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.ts';
+import { openPool } from '../client/integrations/fence/postgres-register.ts';
 
 interface Service {
   readonly name: string;

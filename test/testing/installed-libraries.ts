@@ -4,8 +4,8 @@ import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { cacheFolder, checkoutCache } from '../harness/cached-folder.js';
-import { npmEnvironment } from '../harness/package.js';
+import { cacheFolder, checkoutCache } from '../harness/cached-folder.ts';
+import { npmEnvironment } from '../harness/package.ts';
 
 const PACKAGES = ['postgres@4.4.0', 'knex@3.3.0', 'drizzle-orm@0.45.4', 'kysely@0.29.10'];
 const folder = join(checkoutCache, PACKAGES.join('+'));

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { explore, type InstanceMain, type ScenarioError, type TestCluster } from '../../testing/index.js';
+import { explore, type InstanceMain, type ScenarioError, type TestCluster } from '../../testing/index.ts';
 
 export const OPTIONS = { members: 1, virtualGlobals: true } as const;
 

@@ -5,12 +5,12 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { type Grant, isLockLost } from '../../client/index.js';
-import { fenced, type SqlPool } from '../../client/integrations/fence/index.js';
-import type { PgPool } from '../../client/integrations/fence/postgres.js';
-import { explore, trackCalls } from '../../testing/index.js';
-import { startCluster } from '../client/fixture.js';
-import { finish, OPTIONS } from './instance-fixture.js';
+import { type Grant, isLockLost } from '../../client/index.ts';
+import { fenced, type SqlPool } from '../../client/integrations/fence/index.ts';
+import type { PgPool } from '../../client/integrations/fence/postgres.ts';
+import { explore, trackCalls } from '../../testing/index.ts';
+import { startCluster } from '../client/fixture.ts';
+import { finish, OPTIONS } from './instance-fixture.ts';
 
 const guide = readFileSync(new URL('../../docs/guides/testing.md', import.meta.url), 'utf8');
 const assertAsInGuide = runInThisContext(

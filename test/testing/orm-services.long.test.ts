@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { postgresFenceSql } from '../../client/integrations/fence/index.js';
-import { explore, type TestCluster, trackCalls } from '../../testing/index.js';
-import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
-import { openPool } from '../client/integrations/fence/postgres-register.js';
-import { loadLibrary } from './installed-libraries.js';
-import { failureOf, finish, OPTIONS } from './instance-fixture.js';
+import { postgresFenceSql } from '../../client/integrations/fence/index.ts';
+import { explore, type TestCluster, trackCalls } from '../../testing/index.ts';
+import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.ts';
+import { openPool } from '../client/integrations/fence/postgres-register.ts';
+import { loadLibrary } from './installed-libraries.ts';
+import { failureOf, finish, OPTIONS } from './instance-fixture.ts';
 
 interface Orm {
   transaction(body: (tx: object) => Promise<void>): Promise<void>;

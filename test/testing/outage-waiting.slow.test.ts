@@ -1,8 +1,8 @@
 /** Tests that the members of a test cluster see their clients as real members do. */
 import { describe, expect, it } from 'vitest';
-import { put } from '../../client/index.js';
-import { enableAuth, ROOT } from '../client/auth-fixture.js';
-import { startCluster, startWithClients } from '../client/fixture.js';
+import { put } from '../../client/index.ts';
+import { enableAuth, ROOT } from '../client/auth-fixture.ts';
+import { startCluster, startWithClients } from '../client/fixture.ts';
 
 const OPTIONS = { ttl: 10_000, outageGrace: 120_000 };
 

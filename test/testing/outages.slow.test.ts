@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { type AcquireOptions, type Grant, isLockLost, whenHeld } from '../../client/index.js';
-import { explore, type ExploreOptions, type Fault, type TestCluster } from '../../testing/index.js';
-import { failureOf, finish, OPTIONS } from './instance-fixture.js';
+import { type AcquireOptions, type Grant, isLockLost, whenHeld } from '../../client/index.ts';
+import { explore, type ExploreOptions, type Fault, type TestCluster } from '../../testing/index.ts';
+import { failureOf, finish, OPTIONS } from './instance-fixture.ts';
 
 const GRACE = { outageGrace: 120_000 };
 const OUTAGES = { ...OPTIONS, seeds: 6, outages: true, faults: [] } as const;

@@ -1,9 +1,9 @@
 /** Tests that the test cluster leaves a test's signal listeners, stubs and loggers intact. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { silentLogger } from '../../client/lib/logger.js';
-import { deploy } from '../../testing/index.js';
-import { startCluster } from '../client/fixture.js';
-import { finish, OPTIONS } from './instance-fixture.js';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { deploy } from '../../testing/index.ts';
+import { startCluster } from '../client/fixture.ts';
+import { finish, OPTIONS } from './instance-fixture.ts';
 
 describe("an instance's SIGTERM listener", () => {
   it('receives process.emit until the test removes it', async () => {

@@ -1,9 +1,9 @@
 /** Tests that `trackCalls` does not replace, copy or call the objects of the application. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { explore, trackCalls } from '../../testing/index.js';
-import { startCluster } from '../client/fixture.js';
-import { finish, OPTIONS } from './instance-fixture.js';
+import { explore, trackCalls } from '../../testing/index.ts';
+import { startCluster } from '../client/fixture.ts';
+import { finish, OPTIONS } from './instance-fixture.ts';
 
 type Listener = (...args: unknown[]) => unknown;
 

@@ -4,12 +4,11 @@ import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { oldestNode } from '../harness/node-release.js';
-import { npmEnvironment, pack, unpackPackage } from '../harness/package.js';
-import { runs } from '../harness/seed.js';
-import { needsNightly } from '../harness/requirements.js';
+import { oldestNode } from '../harness/node-release.ts';
+import { npmEnvironment, pack, unpackPackage } from '../harness/package.ts';
+import { runs } from '../harness/seed.ts';
+import { needsNightly } from '../harness/requirements.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-testing-'));
@@ -18,8 +17,8 @@ const JEST = 'jest@30.5.2';
 
 beforeAll(async () => {
   await unpackPackage(await pack(project), project);
-  const entryPoints = ['shop-service', 'shop-failover'].map((name) => join(root, `examples/${name}.ts`));
-  await build({ entryPoints, outdir: project, format: 'esm' });
+  for (const file of ['shop-service.ts', 'shop-failover.ts'])
+    await copyFile(join(root, 'examples', file), join(project, file));
   await copyFile(join(import.meta.dirname, 'failover-services.cjs'), join(project, 'services.cjs'));
   await copyFile(join(import.meta.dirname, 'service-helpers.cjs'), join(project, 'service-helpers.cjs'));
 });
@@ -55,14 +54,14 @@ describe('the fault injection test of the example application', () => {
     ['blind-retry', 'orders were counted as'],
     ['stale-leader', 'two leaders'],
   ])('finds a deliberate bug within 50 seeds: %s', async (bug, message) => {
-    const { code, output } = await node(['shop-failover.js', '50', bug]);
+    const { code, output } = await node(['shop-failover.ts', '50', bug]);
     expect(output).toMatch(new RegExp(`^Seed \\d+ failed: .*${message}`));
     expect(code).toBe(1);
   });
 
   it('passes if no deliberate bug is enabled', async () => {
     const seeds = runs({ always: 6, nightly: 1_000 });
-    expect(await node(['shop-failover.js', String(seeds)])).toEqual({
+    expect(await node(['shop-failover.ts', String(seeds)])).toEqual({
       code: 0,
       output: expect.stringMatching(`^${seeds} seeds passed, in which [1-9]\\d* locks were lost\n$`),
     });
@@ -75,7 +74,7 @@ describe('the fault injection test of the example application', () => {
       const program = `
       import { createHash } from 'node:crypto';
       import { explore } from 'quorate/testing';
-      import { runShop } from './shop-service.js';
+      import { runShop } from './shop-service.ts';
       await explore({ seeds: ${seeds}, virtualGlobals: true }, async (cluster) => {
         const ports = { newOrderId: () => cluster.now, stock: { read: () => 0, write() {} }, sendReminder() {} };
         for (const name of 'abc') cluster.spawn(name, (client) => runShop({ client, ...ports }));

@@ -1,9 +1,9 @@
 /* oxlint-disable unicorn/no-thenable -- The subject is classes with their own `then`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
-import { trackCalls } from '../../testing/index.js';
-import { PromiseSubclasses } from '../../testing/io/promise-subclasses.js';
-import { startCluster } from '../client/fixture.js';
+import { trackCalls } from '../../testing/index.ts';
+import { PromiseSubclasses } from '../../testing/io/promise-subclasses.ts';
+import { startCluster } from '../client/fixture.ts';
 
 type Work = () => Promise<number>;
 
@@ -14,8 +14,11 @@ class Eager extends Promise<unknown> {
 }
 
 class Wrapping extends Promise<unknown> {
-  constructor(readonly response: Promise<number>) {
+  readonly response: Promise<number>;
+
+  constructor(response: Promise<number>) {
     super((resolve) => resolve(null));
+    this.response = response;
   }
   override then(...handlers: []): Promise<never> {
     return this.response.then<never>(...handlers);
@@ -23,8 +26,11 @@ class Wrapping extends Promise<unknown> {
 }
 
 class Lazy extends Promise<unknown> {
-  constructor(readonly start: Work) {
+  readonly start: Work;
+
+  constructor(start: Work) {
     super(() => undefined);
+    this.start = start;
   }
   override then(...handlers: []): Promise<never> {
     return this.start().then<never>(...handlers);

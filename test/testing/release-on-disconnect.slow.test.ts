@@ -2,9 +2,9 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import type { Client, DisconnectOptions, LeaseId } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import { type TestCluster, testCluster } from '../../testing/index.js';
+import type { Client, DisconnectOptions, LeaseId } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import { type TestCluster, testCluster } from '../../testing/index.ts';
 
 const ON = { releaseOnDisconnect: true } as const;
 const forever = (): Promise<never> => new Promise(() => undefined);

@@ -2,8 +2,8 @@
 import { createRequire } from 'node:module';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import * as sdk from '../../client/index.js';
-import { failureOf } from './instance-fixture.js';
+import * as sdk from '../../client/index.ts';
+import { failureOf } from './instance-fixture.ts';
 
 const [retriedPayment] = createRequire(import.meta.url)('./failover-services.cjs')(sdk);
 

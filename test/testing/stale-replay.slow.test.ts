@@ -1,8 +1,8 @@
 /** Tests the warnings about a replay whose step numbers have shifted. */
 import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
-import { explore, type TestCluster, trackCalls } from '../../testing/index.js';
-import { failureOf, finish, OPTIONS } from './instance-fixture.js';
+import { explore, type TestCluster, trackCalls } from '../../testing/index.ts';
+import { failureOf, finish, OPTIONS } from './instance-fixture.ts';
 
 const PAUSE = { kind: 'pauseClient', targets: ['a'], duration: 5_000, at: 0, step: 2 } as const;
 

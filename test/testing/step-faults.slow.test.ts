@@ -5,10 +5,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import type { AcquireOptions, Client } from '../../client/index.js';
-import { Grant } from '../../client/recipes/locks/grant.js';
-import { explore, type Fault, type TestCluster, type TestProcess } from '../../testing/index.js';
-import { failureOf, OPTIONS } from './instance-fixture.js';
+import type { AcquireOptions, Client } from '../../client/index.ts';
+import { Grant } from '../../client/recipes/locks/grant.ts';
+import { explore, type Fault, type TestCluster, type TestProcess } from '../../testing/index.ts';
+import { failureOf, OPTIONS } from './instance-fixture.ts';
 
 type Body = (lock: Grant, process: TestProcess, client: Client) => Promise<unknown>;
 

@@ -1,13 +1,13 @@
 /** Tests `releaseOnDisconnect` together with `outageGrace` through the public API, on the test cluster. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, type Grant, isQuorateError, whenHeld, workSet } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
-import type { ClientProcess } from '../../testing/client-process.js';
-import type { TestCluster } from '../../testing/index.js';
-import { never, startCluster, waitFor } from '../client/fixture.js';
-import { isNightly } from '../harness/seed.js';
-import { Balancer } from './balancer.js';
+import { type Client, type Grant, isQuorateError, whenHeld, workSet } from '../../client/index.ts';
+import { silentLogger } from '../../client/lib/logger.ts';
+import type { ClientProcess } from '../../testing/client-process.ts';
+import type { TestCluster } from '../../testing/index.ts';
+import { never, startCluster, waitFor } from '../client/fixture.ts';
+import { isNightly } from '../harness/seed.ts';
+import { Balancer } from './balancer.ts';
 
 const BOTH = { releaseOnDisconnect: true, outageGrace: 120_000 } as const;
 const TTL_MS = 10_000;

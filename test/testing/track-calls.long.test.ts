@@ -5,11 +5,11 @@ import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createFences, fenced } from '../../client/integrations/fence/index.js';
-import { explore, type InstanceMain, trackCalls } from '../../testing/index.js';
-import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
-import { openPool } from '../client/integrations/fence/postgres-register.js';
-import { finish, OPTIONS } from './instance-fixture.js';
+import { createFences, fenced } from '../../client/integrations/fence/index.ts';
+import { explore, type InstanceMain, trackCalls } from '../../testing/index.ts';
+import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.ts';
+import { openPool } from '../client/integrations/fence/postgres-register.ts';
+import { finish, OPTIONS } from './instance-fixture.ts';
 
 it('has fault points at fetch and at the body of its response', async () => {
   const server = createServer((request, response) => response.end(JSON.stringify(request.url))).listen(0, '127.0.0.1');

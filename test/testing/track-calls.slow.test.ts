@@ -4,9 +4,9 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { explore, trackCalls } from '../../testing/index.js';
-import { startCluster } from '../client/fixture.js';
-import { finish, OPTIONS } from './instance-fixture.js';
+import { explore, trackCalls } from '../../testing/index.ts';
+import { startCluster } from '../client/fixture.ts';
+import { finish, OPTIONS } from './instance-fixture.ts';
 
 class Store {
   readonly #items: unknown[] = [];

@@ -3,8 +3,8 @@ import * as timers from 'node:timers';
 import * as timerPromises from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { explore, type TestCluster, type TestProcess } from '../../testing/index.js';
-import { never, startCluster } from '../client/fixture.js';
+import { explore, type TestCluster, type TestProcess } from '../../testing/index.ts';
+import { never, startCluster } from '../client/fixture.ts';
 
 /** Saved before any cluster exists, as a module of an application would. */
 const saved = {

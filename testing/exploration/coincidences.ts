@@ -2,13 +2,13 @@
  * Makes two things coincide, which random faults rarely do. First, an instance stands still after one of its first reads,
  * while the others write. Then a lock's holder fails, and the other instances restart shortly before they can take over.
  */
-import type { Random } from '../../server/lib/random.js';
-import type { FaultTrigger } from '../api.js';
-import type { ClientEvent } from '../session-events.js';
-import { between, chance, pick, streamOf } from '../virtual/draws.js';
-import type { Kind, PlannedFault } from './faults.js';
-import type { Coverage } from './coverage.js';
-import type { ClientStep, Injector } from './injector.js';
+import type { Random } from '../../server/lib/random.ts';
+import type { FaultTrigger } from '../api.ts';
+import type { ClientEvent } from '../session-events.ts';
+import { between, chance, pick, streamOf } from '../virtual/draws.ts';
+import type { Kind, PlannedFault } from './faults.ts';
+import type { Coverage } from './coverage.ts';
+import type { ClientStep, Injector } from './injector.ts';
 
 /** This many reads of a process count as its start. */
 const FIRST_READS = 2;

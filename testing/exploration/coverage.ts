@@ -1,8 +1,8 @@
 /** The fault points that the seeds of one `explore` call have reached, and which faults they have tried at each. */
-import type { FaultPointCounts } from '../api.js';
-import { canFail, type Step } from '../steps/process-steps.js';
-import { isClaim, statementPlace } from '../steps/statement.js';
-import type { Kind } from './faults.js';
+import type { FaultPointCounts } from '../api.ts';
+import { canFail, type Step } from '../steps/process-steps.ts';
+import { isClaim, statementPlace } from '../steps/statement.ts';
+import type { Kind } from './faults.ts';
 
 /** One kind of fault at one point. */
 export interface Pair {

@@ -1,5 +1,5 @@
 /** The faults that `explore` injects. The public `FaultKind` must not grow, so a public `Fault` marks the newer kinds. */
-import type { Fault, FaultKind } from '../api.js';
+import type { Fault, FaultKind } from '../api.ts';
 
 /** `stopClient` and `replaceClient` are deploys, whose successor starts after or before the signal. */
 export type Kind = FaultKind | 'stopClient' | 'replaceClient' | 'failCall' | 'crashCluster' | 'isolateCluster';

@@ -1,11 +1,11 @@
 /** Injects the faults of one run of `explore`, and records those that had an effect. */
-import type { FaultTrigger } from '../api.js';
-import type { VirtualCluster } from '../cluster.js';
-import type { ClientEvent } from '../session-events.js';
-import { canFail, nameOf, type Step, type StepKind } from '../steps/process-steps.js';
-import { UNITS_PER_MS } from '../virtual/time.js';
-import { INSTANCE_KINDS, OUTAGE_KINDS, type PlannedFault, type Kind } from './faults.js';
-import { pointOf } from './coverage.js';
+import type { FaultTrigger } from '../api.ts';
+import type { VirtualCluster } from '../cluster.ts';
+import type { ClientEvent } from '../session-events.ts';
+import { canFail, nameOf, type Step, type StepKind } from '../steps/process-steps.ts';
+import { UNITS_PER_MS } from '../virtual/time.ts';
+import { INSTANCE_KINDS, OUTAGE_KINDS, type PlannedFault, type Kind } from './faults.ts';
+import { pointOf } from './coverage.ts';
 
 /** Decides which faults a run has. It sets its own timed faults with `Injector.at`. */
 export type FaultPlan = (injector: Injector) => {
@@ -55,11 +55,10 @@ export class Injector {
   readonly #plan: ReturnType<FaultPlan>;
   readonly #eventCounts = new Map<string, number>();
   readonly #lastHolders = new Map<string, string>();
+  readonly cluster: VirtualCluster;
 
-  constructor(
-    readonly cluster: VirtualCluster,
-    plan: FaultPlan,
-  ) {
+  constructor(cluster: VirtualCluster, plan: FaultPlan) {
+    this.cluster = cluster;
     cluster.isFaulty = true;
     cluster.onEvent = (event) => this.#onEvent(event);
     this.#plan = plan(this);

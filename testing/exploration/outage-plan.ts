@@ -1,9 +1,9 @@
 /** Draws one outage of the whole cluster. Some clients return from it so late that others take over their locks. */
-import type { Random } from '../../server/lib/random.js';
-import { chance, pick, streamOf } from '../virtual/draws.js';
-import type { Kind, PlannedFault } from './faults.js';
-import type { FaultPlan, Injector } from './injector.js';
-import { drawMs, type EventScope, randomPlan } from './random-plan.js';
+import type { Random } from '../../server/lib/random.ts';
+import { chance, pick, streamOf } from '../virtual/draws.ts';
+import type { Kind, PlannedFault } from './faults.ts';
+import type { FaultPlan, Injector } from './injector.ts';
+import { drawMs, type EventScope, randomPlan } from './random-plan.ts';
 
 /** One in this many seeds has an outage. The number is odd, because the step plan varies with `seed % 4`. */
 const SEEDS_PER_OUTAGE = 3;

@@ -1,10 +1,10 @@
 /** Draws the faults of a seed: one every few seconds, and others at the requests, replies and grants of the clients. */
-import type { Random } from '../../server/lib/random.js';
-import type { FaultEvent } from '../api.js';
-import type { VirtualCluster } from '../cluster.js';
-import { between, chance, pick, streamOf } from '../virtual/draws.js';
-import { INSTANCE_KINDS, type Kind } from './faults.js';
-import type { FaultPlan, Injector } from './injector.js';
+import type { Random } from '../../server/lib/random.ts';
+import type { FaultEvent } from '../api.ts';
+import type { VirtualCluster } from '../cluster.ts';
+import { between, chance, pick, streamOf } from '../virtual/draws.ts';
+import { INSTANCE_KINDS, type Kind } from './faults.ts';
+import type { FaultPlan, Injector } from './injector.ts';
 
 /** The clients at whose events faults are placed. */
 export type EventScope = 'all' | 'instances' | 'none';

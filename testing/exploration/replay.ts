@@ -1,11 +1,11 @@
 /** The `replay` option of `explore`: its validation, its plan, and its text in a failure message. */
-import { checkInteger, invalid } from '../../client/core/numbers.js';
-import { checkOptions, type NamesOf } from '../../client/core/option-names.js';
-import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
-import { checkedSpan } from '../cluster.js';
-import { nameOf } from '../steps/process-steps.js';
-import { FAULT_KINDS, type PlannedFault, toPublic } from './faults.js';
-import type { ClientStep, FaultPlan } from './injector.js';
+import { checkInteger, invalid } from '../../client/core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../client/core/option-names.ts';
+import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.ts';
+import { checkedSpan } from '../cluster.ts';
+import { nameOf } from '../steps/process-steps.ts';
+import { FAULT_KINDS, type PlannedFault, toPublic } from './faults.ts';
+import type { ClientStep, FaultPlan } from './injector.ts';
 
 const STEP_KINDS: readonly FaultKind[] = ['pauseClient', 'killClient', 'dropReply'];
 const EVENTS: readonly FaultEvent[] = ['request', 'reply', 'grant'];

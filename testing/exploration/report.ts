@@ -1,12 +1,12 @@
 /** Sums up the runs of one call of `explore`, and warns if they tested less than the test suggests. */
-import type { ExploreReport } from '../api.js';
-import { CaughtErrors, OWNERS_MAX } from '../caught-errors.js';
-import { TestClusterError } from '../errors.js';
-import type { Coverage } from './coverage.js';
-import { DEPLOY_KINDS, FAULT_KINDS, type Kind, OUTAGE_KINDS, type PlannedFault } from './faults.js';
-import { describeStep } from './injector.js';
-import { formatFault } from './replay.js';
-import type { Run } from './run.js';
+import type { ExploreReport } from '../api.ts';
+import { CaughtErrors, OWNERS_MAX } from '../caught-errors.ts';
+import { TestClusterError } from '../errors.ts';
+import type { Coverage } from './coverage.ts';
+import { DEPLOY_KINDS, FAULT_KINDS, type Kind, OUTAGE_KINDS, type PlannedFault } from './faults.ts';
+import { describeStep } from './injector.ts';
+import { formatFault } from './replay.ts';
+import type { Run } from './run.ts';
 
 /** With fewer seeds that use locks, it is normal that none is lost. */
 const LOCK_SEEDS_MIN = 30;

@@ -1,13 +1,13 @@
 /** Runs a scenario once, on a new cluster with the faults of a plan. */
-import { isQuorateError } from '../../client/core/quorate-error.js';
-import type { CaughtError, TestCluster, TestClusterOptions } from '../api.js';
-import type { FirstJob } from '../caught-errors.js';
-import { isFromInstance } from '../client-process.js';
-import { VirtualCluster } from '../cluster.js';
-import { TestClusterError } from '../errors.js';
-import type { Timeline } from '../timeline.js';
-import type { PlannedFault } from './faults.js';
-import { type FaultPlan, Injector } from './injector.js';
+import { isQuorateError } from '../../client/core/quorate-error.ts';
+import type { CaughtError, TestCluster, TestClusterOptions } from '../api.ts';
+import type { FirstJob } from '../caught-errors.ts';
+import { isFromInstance } from '../client-process.ts';
+import { VirtualCluster } from '../cluster.ts';
+import { TestClusterError } from '../errors.ts';
+import type { Timeline } from '../timeline.ts';
+import type { PlannedFault } from './faults.ts';
+import { type FaultPlan, Injector } from './injector.ts';
 
 export interface Setup {
   readonly scenario: (cluster: TestCluster) => unknown;

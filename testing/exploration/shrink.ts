@@ -1,9 +1,9 @@
 /** Shrinks a failed run: drops faults, in halves and then in smaller groups, as long as the same failure occurs. */
-import type { FaultEvent } from '../api.js';
-import { signatureOf } from '../application-frame.js';
-import type { Kind, PlannedFault } from './faults.js';
-import type { ReplayedFault } from './replay.js';
-import type { Run } from './run.js';
+import type { FaultEvent } from '../api.ts';
+import { signatureOf } from '../application-frame.ts';
+import type { Kind, PlannedFault } from './faults.ts';
+import type { ReplayedFault } from './replay.ts';
+import type { Run } from './run.ts';
 
 /** Shrinking stops after this many runs, or once they add up to this much virtual time. */
 const RUNS_MAX = 200;

@@ -4,17 +4,17 @@
  * system works meanwhile. The other seeds have random faults, and try the rare points to which those faults lead.
  * Once all common points are tried, half of those seeds start with coincidences.
  */
-import type { Random } from '../../server/lib/random.js';
-import type { FaultTrigger } from '../api.js';
-import type { ClientEvent } from '../session-events.js';
-import type { Step } from '../steps/process-steps.js';
-import { between, chance, pick, streamOf } from '../virtual/draws.js';
-import { DEPLOY_KINDS, type PlannedFault, type Kind } from './faults.js';
-import { Coincidences, FirstReads } from './coincidences.js';
-import { type Coverage, costOf, isUntriedSite, type Pair } from './coverage.js';
-import type { ClientStep, FaultPlan, Injector } from './injector.js';
-import { type EventScope, randomPlan } from './random-plan.js';
-import { Takeover } from './takeover.js';
+import type { Random } from '../../server/lib/random.ts';
+import type { FaultTrigger } from '../api.ts';
+import type { ClientEvent } from '../session-events.ts';
+import type { Step } from '../steps/process-steps.ts';
+import { between, chance, pick, streamOf } from '../virtual/draws.ts';
+import { DEPLOY_KINDS, type PlannedFault, type Kind } from './faults.ts';
+import { Coincidences, FirstReads } from './coincidences.ts';
+import { type Coverage, costOf, isUntriedSite, type Pair } from './coverage.ts';
+import type { ClientStep, FaultPlan, Injector } from './injector.ts';
+import { type EventScope, randomPlan } from './random-plan.ts';
+import { Takeover } from './takeover.ts';
 
 export interface StepPlanOptions {
   readonly kinds: readonly Kind[];

@@ -1,5 +1,5 @@
 /** Decides when a pause at a step ends: once another process has taken over and done its work. */
-import type { Injector } from './injector.js';
+import type { Injector } from './injector.ts';
 
 /** A takeover is finished, or is not coming, if no other process has held a lock or taken a step for this long. */
 const QUIET_MS = 2_000;

@@ -1,11 +1,11 @@
 /** Gives the instances of one cluster their globals. The replacements are shared by all clusters that are open. */
-import { currentNesting } from '../io/nesting.js';
-import { watchLockChecks } from '../steps/lock-checks.js';
-import { endIteration } from '../virtual/event-loop.js';
-import { currentInstance, type Instance } from './instance.js';
-import { type RealWaitDeps, watchRealWaits } from './real-waits.js';
-import { replaceGlobals } from './replacements.js';
-import { removeSigtermListeners } from './sigterm-listeners.js';
+import { currentNesting } from '../io/nesting.ts';
+import { watchLockChecks } from '../steps/lock-checks.ts';
+import { endIteration } from '../virtual/event-loop.ts';
+import { currentInstance, type Instance } from './instance.ts';
+import { type RealWaitDeps, watchRealWaits } from './real-waits.ts';
+import { replaceGlobals } from './replacements.ts';
+import { removeSigtermListeners } from './sigterm-listeners.ts';
 
 const openScopes = new Set<InstanceScope>();
 let restoreGlobals: (() => void) | undefined;
@@ -14,11 +14,12 @@ let restoreLockChecks: (() => void) | undefined;
 export class InstanceScope {
   readonly #instances = new WeakSet<Instance>();
   readonly #stopWatching: () => void;
+  readonly isVirtual: boolean;
+  readonly onRealWait: RealWaitDeps['onRealWait'];
 
-  constructor(
-    readonly isVirtual: boolean,
-    readonly onRealWait: RealWaitDeps['onRealWait'],
-  ) {
+  constructor(isVirtual: boolean, onRealWait: RealWaitDeps['onRealWait']) {
+    this.isVirtual = isVirtual;
+    this.onRealWait = onRealWait;
     openScopes.add(this);
     if (isVirtual) restoreGlobals ??= replaceGlobals(InstanceScope.#reportWrite);
     this.#stopWatching = watchRealWaits({ isOwn: (instance) => this.#instances.has(instance), onRealWait });

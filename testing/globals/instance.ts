@@ -1,9 +1,9 @@
 /** Tracks which simulated process the running code belongs to, across callbacks and promises. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Clock, Timer } from '../../client/index.js';
-import { currentPlace, type Place } from '../steps/place.js';
-import type { ProcessSteps } from '../steps/process-steps.js';
-import type { SimProcess } from '../virtual/process.js';
+import type { Clock, Timer } from '../../client/index.ts';
+import { currentPlace, type Place } from '../steps/place.ts';
+import type { ProcessSteps } from '../steps/process-steps.ts';
+import type { SimProcess } from '../virtual/process.ts';
 
 /** A process from `spawn`, as its timers, clocks and random numbers need it. */
 export interface Instance {

@@ -4,9 +4,9 @@
  */
 import { createHook } from 'node:async_hooks';
 import * as timers from 'node:timers';
-import type { Place } from '../steps/place.js';
-import { currentInstance, type Instance, placeIn } from './instance.js';
-import { DELAY_MS_MAX, VirtualTimer } from './virtual-timer.js';
+import type { Place } from '../steps/place.ts';
+import { currentInstance, type Instance, placeIn } from './instance.ts';
+import { DELAY_MS_MAX, VirtualTimer } from './virtual-timer.ts';
 
 /** Captured at import, because a test may install fake timers. */
 const { clearTimeout } = timers;

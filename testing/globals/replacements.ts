@@ -8,10 +8,10 @@ import { performance as nodePerformance } from 'node:perf_hooks';
 import timers, { type TimerOptions } from 'node:timers';
 import timerPromises from 'node:timers/promises';
 import { runInThisContext } from 'node:vm';
-import { currentInstance, type Instance, virtualInstance } from './instance.js';
-import { countSigtermListeners, removeSigtermListeners, watchSigtermListeners } from './sigterm-listeners.js';
-import { ticks, wait } from './timer-promises.js';
-import { type TimerKind, VirtualTimer } from './virtual-timer.js';
+import { currentInstance, type Instance, virtualInstance } from './instance.ts';
+import { countSigtermListeners, removeSigtermListeners, watchSigtermListeners } from './sigterm-listeners.ts';
+import { ticks, wait } from './timer-promises.ts';
+import { type TimerKind, VirtualTimer } from './virtual-timer.ts';
 
 type AnyFunction = (...args: unknown[]) => unknown;
 /** Returns the result of a call by `instance`, or REAL to pass the call on. */

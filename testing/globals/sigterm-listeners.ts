@@ -2,7 +2,7 @@
  * The SIGTERM listeners of instances stay on the real `process`, where a test can emit the signal or remove them. This
  * module records which instance has added each listener, so that a deploy signals only that instance.
  */
-import { currentInstance, type Instance, virtualInstance } from './instance.js';
+import { currentInstance, type Instance, virtualInstance } from './instance.ts';
 
 /** The wrapper that `once` creates has the application's function as its `listener`. */
 type Listener = ((signal: 'SIGTERM') => void) & { readonly listener?: Listener };

@@ -1,8 +1,8 @@
 /** The functions of `node:timers/promises` on virtual time. */
 import type { TimerOptions } from 'node:timers';
-import { onAbort } from '../../client/lib/on-abort.js';
-import type { Instance } from './instance.js';
-import { VirtualTimer } from './virtual-timer.js';
+import { onAbort } from '../../client/lib/on-abort.ts';
+import type { Instance } from './instance.ts';
+import { VirtualTimer } from './virtual-timer.ts';
 
 export function wait(
   instance: Instance,

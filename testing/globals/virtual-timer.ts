@@ -1,8 +1,8 @@
 /** The handle of a virtual `setTimeout`, `setInterval` or `setImmediate`, with the methods of Node.js's handles. */
 import { AsyncResource } from 'node:async_hooks';
-import type { Timer } from '../../client/index.js';
-import type { Place } from '../steps/place.js';
-import { type Instance, placeIn } from './instance.js';
+import type { Timer } from '../../client/index.ts';
+import type { Place } from '../steps/place.ts';
+import { type Instance, placeIn } from './instance.ts';
 
 export type TimerKind = 'timeout' | 'interval' | 'immediate';
 

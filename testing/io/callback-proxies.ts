@@ -2,8 +2,8 @@
  * The functions that dependencies receive for the application's callbacks. A callback keeps its proxy across calls, so
  * that a dependency can find a listener again to remove it.
  */
-import type { SimProcess } from '../virtual/process.js';
-import type { Method } from './values.js';
+import type { SimProcess } from '../virtual/process.ts';
+import type { Method } from './values.ts';
 
 /** A call to which the application has passed a callback. */
 export interface CallbackUser {
@@ -20,12 +20,11 @@ export interface CallbackUser {
 class Binding {
   readonly proxy: Method;
   #calls: readonly CallbackUser[];
+  latest: CallbackUser;
 
   /** `latest` is the last call of the process that owns the proxy. It receives the events of a listener. */
-  constructor(
-    callback: Method,
-    public latest: CallbackUser,
-  ) {
+  constructor(callback: Method, latest: CallbackUser) {
+    this.latest = latest;
     this.#calls = [latest];
     this.proxy = new Proxy(callback, { apply: (_, self, args) => this.#caller().onCall(callback, self, args) });
   }

@@ -1,13 +1,13 @@
 /** The proxies of `trackCalls`. They know no library: a call is I/O if it returns a promise or takes a Node.js callback. */
-import { currentInstance } from '../globals/instance.js';
-import type { InstanceWarnings } from '../instance-warnings.js';
-import type { Scheduler } from '../scheduler.js';
-import type { Place } from '../steps/place.js';
-import { brokenConnection, type Step } from '../steps/process-steps.js';
-import { CallbackProxies } from './callback-proxies.js';
-import { PromiseSubclasses } from './promise-subclasses.js';
-import type { RealCalls } from './real-calls.js';
-import { type CallDeps, TrackedCall } from './tracked-call.js';
+import { currentInstance } from '../globals/instance.ts';
+import type { InstanceWarnings } from '../instance-warnings.ts';
+import type { Scheduler } from '../scheduler.ts';
+import type { Place } from '../steps/place.ts';
+import { brokenConnection, type Step } from '../steps/process-steps.ts';
+import { CallbackProxies } from './callback-proxies.ts';
+import { PromiseSubclasses } from './promise-subclasses.ts';
+import type { RealCalls } from './real-calls.ts';
+import { type CallDeps, TrackedCall } from './tracked-call.ts';
 import {
   copyOf,
   hasMethods,
@@ -20,7 +20,7 @@ import {
   type Method,
   originals,
   unwrap,
-} from './values.js';
+} from './values.ts';
 
 /** The methods with which an application gives up a connection from a pool, or a transaction that has none. */
 const RETURNING: readonly PropertyKey[] = ['release', 'destroy', 'close', Symbol.dispose, Symbol.asyncDispose];

@@ -5,9 +5,9 @@
  */
 import * as timers from 'node:timers';
 import { inspect, types } from 'node:util';
-import { currentInstance } from '../globals/instance.js';
-import type { Scheduler } from '../scheduler.js';
-import { fieldsOf, isStarted } from './values.js';
+import { currentInstance } from '../globals/instance.ts';
+import type { Scheduler } from '../scheduler.ts';
+import { fieldsOf, isStarted } from './values.ts';
 
 /** Captured at import, because a test may install fake timers. */
 const { setInterval, clearInterval } = timers;

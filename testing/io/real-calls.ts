@@ -5,13 +5,13 @@
  * a call whose inner call has a result, which only virtual time delivers.
  */
 import * as timers from 'node:timers';
-import type { Timer } from '../../client/index.js';
-import { TestClusterError } from '../errors.js';
-import { currentInstance } from '../globals/instance.js';
-import type { InstanceWarnings } from '../instance-warnings.js';
-import type { Scheduler } from '../scheduler.js';
-import type { SimProcess } from '../virtual/process.js';
-import { currentNesting, type Nesting } from './nesting.js';
+import type { Timer } from '../../client/index.ts';
+import { TestClusterError } from '../errors.ts';
+import { currentInstance } from '../globals/instance.ts';
+import type { InstanceWarnings } from '../instance-warnings.ts';
+import type { Scheduler } from '../scheduler.ts';
+import type { SimProcess } from '../virtual/process.ts';
+import { currentNesting, type Nesting } from './nesting.ts';
 
 /** Captured at import, because a test may install fake timers. */
 const { setTimeout, clearTimeout } = timers;

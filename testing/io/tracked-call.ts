@@ -3,14 +3,14 @@
  * meanwhile, as a transaction does. Virtual time waits for the dependency, and continues while the application works.
  */
 import { types } from 'node:util';
-import { currentInstance, type Instance } from '../globals/instance.js';
-import type { InstanceWarnings } from '../instance-warnings.js';
-import { currentPlace } from '../steps/place.js';
-import { brokenConnection, type Step } from '../steps/process-steps.js';
-import type { SimProcess } from '../virtual/process.js';
-import type { CallbackProxies, CallbackUser } from './callback-proxies.js';
-import { currentNesting, type Nesting } from './nesting.js';
-import type { PendingIo, RealCalls } from './real-calls.js';
+import { currentInstance, type Instance } from '../globals/instance.ts';
+import type { InstanceWarnings } from '../instance-warnings.ts';
+import { currentPlace } from '../steps/place.ts';
+import { brokenConnection, type Step } from '../steps/process-steps.ts';
+import type { SimProcess } from '../virtual/process.ts';
+import type { CallbackProxies, CallbackUser } from './callback-proxies.ts';
+import { currentNesting, type Nesting } from './nesting.ts';
+import type { PendingIo, RealCalls } from './real-calls.ts';
 import {
   aborterOf,
   isCallback,
@@ -23,7 +23,7 @@ import {
   keptInside,
   type Method,
   unwrap,
-} from './values.js';
+} from './values.ts';
 
 export interface CallDeps {
   readonly calls: RealCalls;
@@ -65,14 +65,18 @@ export class TrackedCall implements CallbackUser {
   /** Stops waiting for a callback that has turned out to be a listener. */
   #stopWaiting: (() => void) | undefined;
   #onCallback: ((callback: (...args: unknown[]) => void, args: unknown[]) => void) | undefined;
+  readonly self: unknown;
+  readonly name: string;
 
   constructor(
     deps: CallDeps,
     synchronousCalls: { count: number },
     step: Step | undefined,
-    readonly self: unknown,
-    readonly name: string,
+    self: unknown,
+    name: string,
   ) {
+    this.self = self;
+    this.name = name;
     this.#deps = deps;
     this.#synchronousCalls = synchronousCalls;
     this.#step = step;

@@ -1,11 +1,11 @@
 /** Notices when an instance checks a lock, by wrapping methods of the SDK. Production code thus pays nothing for it. */
-import { Lease } from '../../client/api/lease.js';
-import { CronRun } from '../../client/recipes/cron/run.js';
-import { Term } from '../../client/recipes/elections/term.js';
-import { Grant } from '../../client/recipes/locks/grant.js';
-import { Assignment } from '../../client/recipes/workers/assignment.js';
-import { currentInstance } from '../globals/instance.js';
-import { currentPlace, isCalledByQuorate } from './place.js';
+import { Lease } from '../../client/api/lease.ts';
+import { CronRun } from '../../client/recipes/cron/run.ts';
+import { Term } from '../../client/recipes/elections/term.ts';
+import { Grant } from '../../client/recipes/locks/grant.ts';
+import { Assignment } from '../../client/recipes/workers/assignment.ts';
+import { currentInstance } from '../globals/instance.ts';
+import { currentPlace, isCalledByQuorate } from './place.ts';
 
 const CHECKS = ['assertHeld', 'whenHeld', 'state', 'remainingMs', 'signal', 'stopSignal'];
 

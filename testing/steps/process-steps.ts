@@ -1,8 +1,8 @@
 /** Reports the steps of one process to `explore`, which can pause or kill the process at each of them. */
-import type { Scheduler } from '../scheduler.js';
-import type { SimProcess } from '../virtual/process.js';
-import { currentPlace, type Place } from './place.js';
-import { withStatement } from './statement.js';
+import type { Scheduler } from '../scheduler.ts';
+import type { SimProcess } from '../virtual/process.ts';
+import { currentPlace, type Place } from './place.ts';
+import { withStatement } from './statement.ts';
 
 /**
  * - `timer`: a timer is about to fire.

@@ -2,8 +2,8 @@
  * Identifies the calls that an ORM makes on a `pg` pool. An ORM starts a query in a `then` method or from a queue, so
  * the stack may have no frame of the application. Then only the SQL distinguishes the queries.
  */
-import { propertyOf } from '../../client/core/quorate-error.js';
-import type { Place } from './place.js';
+import { propertyOf } from '../../client/core/quorate-error.ts';
+import type { Place } from './place.ts';
 
 const LENGTH_MAX = 4_000;
 const SHOWN_LENGTH_MAX = 80;

@@ -3,12 +3,12 @@
  * the stream breaks. Then frames in flight are lost, and either end may be notified late or never. A member that is
  * down refuses the stream; an unreachable member never responds.
  */
-import type { CallStatus, Metadata, Stream, StreamHandler } from '../../client/transport/transport.js';
-import { type ClientPresence, isClientCall } from '../../server/lib/client-presence.js';
-import type { Random } from '../../server/lib/random.js';
-import { between, longTail } from './draws.js';
-import type { SimProcess } from './process.js';
-import { UNITS_PER_MS, type VirtualTime } from './time.js';
+import type { CallStatus, Metadata, Stream, StreamHandler } from '../../client/transport/transport.ts';
+import { type ClientPresence, isClientCall } from '../../server/lib/client-presence.ts';
+import type { Random } from '../../server/lib/random.ts';
+import { between, longTail } from './draws.ts';
+import type { SimProcess } from './process.ts';
+import { UNITS_PER_MS, type VirtualTime } from './time.ts';
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;
 /** How long a member takes to detect a client that vanished without closing the stream. */

@@ -4,13 +4,13 @@
  * block, even while it keeps a later one, because the engines skip gaps in their logs. A torn block fails its checksum
  * and counts as lost. A block whose sync failed does not become durable through a later sync.
  */
-import { type ByteString, byteStringFrom } from '../../server/lib/bytes.js';
-import type { Random } from '../../server/lib/random.js';
-import { SortedKeys } from '../../server/lib/sorted-keys.js';
-import { EngineError, type EngineOp } from '../../server/storage/engine/engine.js';
-import { chance, pick } from './draws.js';
-import type { SimProcess } from './process.js';
-import type { VirtualTime } from './time.js';
+import { type ByteString, byteStringFrom } from '../../server/lib/bytes.ts';
+import type { Random } from '../../server/lib/random.ts';
+import { SortedKeys } from '../../server/lib/sorted-keys.ts';
+import { EngineError, type EngineOp } from '../../server/storage/engine/engine.ts';
+import { chance, pick } from './draws.ts';
+import type { SimProcess } from './process.ts';
+import type { VirtualTime } from './time.ts';
 
 /** The points in a write at which a process may crash. */
 export type WriteMoment = 'beforeWrite' | 'beforeSync' | 'afterSync';

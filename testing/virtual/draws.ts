@@ -1,7 +1,7 @@
 /**
  * Seeded random streams and distributions. They avoid functions such as Math.log, whose results may vary by platform.
  */
-import { type Random, seededRandom } from '../../server/lib/random.js';
+import { type Random, seededRandom } from '../../server/lib/random.ts';
 
 /**
  * Returns an independent random stream for a seed and label, so that draws from one stream never affect another.

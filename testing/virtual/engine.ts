@@ -1,11 +1,11 @@
 /** Returns the real storage engine wrapper, with its guards and write queue, on a simulated disk, for one process. */
-import { byteStringFrom } from '../../server/lib/bytes.js';
-import type { EngineBinding } from '../../server/storage/engine/engine-binding.js';
-import type { Engine, EngineIterator, EngineOp, KeyRange } from '../../server/storage/engine/engine.js';
-import { GuardedEngine } from '../../server/storage/engine/guarded-engine.js';
-import { takePage } from '../../server/storage/engine/memory-engine.js';
-import type { SimProcess } from './process.js';
-import type { VirtualDisk } from './disk.js';
+import { byteStringFrom } from '../../server/lib/bytes.ts';
+import type { EngineBinding } from '../../server/storage/engine/engine-binding.ts';
+import type { Engine, EngineIterator, EngineOp, KeyRange } from '../../server/storage/engine/engine.ts';
+import { GuardedEngine } from '../../server/storage/engine/guarded-engine.ts';
+import { takePage } from '../../server/storage/engine/memory-engine.ts';
+import type { SimProcess } from './process.ts';
+import type { VirtualDisk } from './disk.ts';
 
 export function simEngine(disk: VirtualDisk, process: SimProcess): Engine {
   return new GuardedEngine(new SimBinding(disk, process));

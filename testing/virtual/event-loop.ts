@@ -3,7 +3,7 @@
  * next `process.nextTick` callback, so a step needs no iteration of the libuv event loop.
  */
 import * as timers from 'node:timers';
-import { hasWaitingSlices } from '../../server/rpc/call/time-slices.js';
+import { hasWaitingSlices } from '../../server/rpc/call/time-slices.ts';
 
 // Captured at import, so that fake timers cannot stop a run. Fakes that were installed earlier have a `clock` property.
 const { setImmediate } = timers;

@@ -1,9 +1,9 @@
 /**
  * The identity file of a simulated member. A write has latency and is atomic: a crash leaves the old or the new text.
  */
-import type { IdentityFile } from '../../server/storage/data-dir/identity.js';
-import type { SimProcess } from './process.js';
-import type { VirtualDisk } from './disk.js';
+import type { IdentityFile } from '../../server/storage/data-dir/identity.ts';
+import type { SimProcess } from './process.ts';
+import type { VirtualDisk } from './disk.ts';
 
 export class SimIdentityFile {
   #text: string | undefined;

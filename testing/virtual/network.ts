@@ -1,9 +1,9 @@
 /** The links between members. A link has latency, keeps the order of each channel, and can be cut or slowed down. */
-import type { Random } from '../../server/lib/random.js';
-import type { NodeId } from '../../server/raft/types.js';
-import type { PeerChannel } from '../../server/rpc/peer/peer-frames.js';
-import { between } from './draws.js';
-import { UNITS_PER_MS, type VirtualTime } from './time.js';
+import type { Random } from '../../server/lib/random.ts';
+import type { NodeId } from '../../server/raft/types.ts';
+import type { PeerChannel } from '../../server/rpc/peer/peer-frames.ts';
+import { between } from './draws.ts';
+import { UNITS_PER_MS, type VirtualTime } from './time.ts';
 
 /** One direction between two members. */
 export interface Link {

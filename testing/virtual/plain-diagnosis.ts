@@ -1,8 +1,8 @@
 /** Creates a NodeDiagnosis for tests, with no disk, certificates or configuration warnings. */
-import type { KvMember } from '../../server/member/kv-member.js';
-import { silentLogger } from '../../server/lib/logger.js';
-import { NodeDiagnosis, type NodeDiagnosisDeps } from '../../server/member/diagnosis/node-diagnosis.js';
-import { HeapAccount } from '../../server/lib/heap-account.js';
+import type { KvMember } from '../../server/member/kv-member.ts';
+import { silentLogger } from '../../server/lib/logger.ts';
+import { NodeDiagnosis, type NodeDiagnosisDeps } from '../../server/member/diagnosis/node-diagnosis.ts';
+import { HeapAccount } from '../../server/lib/heap-account.ts';
 
 type Needed = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'clusterId' | 'electionMs';
 

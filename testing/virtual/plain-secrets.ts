@@ -1,6 +1,6 @@
 /** An insecure Secrets implementation that is fast and deterministic, for members that exist only in a test. */
 import { createHash } from 'node:crypto';
-import type { Secrets } from '../../server/member/auth/secrets.js';
+import type { Secrets } from '../../server/member/auth/secrets.ts';
 
 export const plainSecrets: Secrets = {
   hash: (password) => Promise.resolve(`plain:${password}`),

@@ -3,8 +3,8 @@
  * process is paused (as by SIGSTOP), due callbacks queue up in order. While its machine is suspended, the monotonic
  * clock stops too, and only the wall clock advances. After the process ends, none of its callbacks run.
  */
-import type { Clock, Timer } from '../../server/lib/clock.js';
-import { UNITS_PER_MS, type VirtualTime } from './time.js';
+import type { Clock, Timer } from '../../server/lib/clock.ts';
+import { UNITS_PER_MS, type VirtualTime } from './time.ts';
 
 /** The correct wall-clock time at the start of every run. */
 export const WALL_START = Date.UTC(2020, 0, 1);

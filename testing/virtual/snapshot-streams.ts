@@ -2,10 +2,10 @@
  * Transfers snapshots between members, chunk by chunk. A transfer fails at both ends when a process dies, a link is cut
  * or it stalls. The receiver's response may be lost even though all chunks arrived.
  */
-import type { OutgoingSnapshot, PeerReceiver } from '../../server/node/ports.js';
-import type { NodeId } from '../../server/raft/types.js';
-import type { SimProcess } from './process.js';
-import type { VirtualTime } from './time.js';
+import type { OutgoingSnapshot, PeerReceiver } from '../../server/node/ports.ts';
+import type { NodeId } from '../../server/raft/types.ts';
+import type { SimProcess } from './process.ts';
+import type { VirtualTime } from './time.ts';
 
 /** A transfer that makes no progress for this long fails, as in the real transport. */
 const STALL_MS = 30_000;

@@ -1,7 +1,7 @@
 /** The simulation's true time and its single event queue. Events run in time order; ties run in scheduling order. */
-import { Queue } from '../../client/lib/queue.js';
-import type { Timer } from '../../server/lib/clock.js';
-import { Heap } from '../../server/lib/heap.js';
+import { Queue } from '../../client/lib/queue.ts';
+import type { Timer } from '../../server/lib/clock.ts';
+import { Heap } from '../../server/lib/heap.ts';
 
 /** Time is an integer count of 1/1024 ms units, so conversions to milliseconds are exact in floating point. */
 export const UNITS_PER_MS = 1024;
@@ -9,12 +9,12 @@ export const UNITS_PER_MS = 1024;
 class Event implements Timer {
   /** Undefined after the event is canceled. */
   run: (() => void) | undefined;
+  readonly at: number;
+  readonly order: number;
 
-  constructor(
-    readonly at: number,
-    readonly order: number,
-    run: () => void,
-  ) {
+  constructor(at: number, order: number, run: () => void) {
+    this.at = at;
+    this.order = order;
     this.run = run;
   }
 

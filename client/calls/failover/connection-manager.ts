@@ -1,13 +1,13 @@
 /** Owns all connections of a client, and gives them to the streams that search for a member, as ConnectionPolicy decides. */
-import { byHealth, ConnectionPolicy, type Dial, isDialing, type Search } from '../../core/connection-policy.js';
-import type { ConnectionTrace } from '../../core/connection-trace.js';
-import type { MemberRotation } from '../../core/member-rotation.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Random } from '../../lib/random.js';
-import type { Connection, Transport } from '../../transport/transport.js';
-import { ManagedConnection } from './managed-connection.js';
-import { PatientTimer } from './patient-timer.js';
-import { UnaryDials } from './unary-dials.js';
+import { byHealth, ConnectionPolicy, type Dial, isDialing, type Search } from '../../core/connection-policy.ts';
+import type { ConnectionTrace } from '../../core/connection-trace.ts';
+import type { MemberRotation } from '../../core/member-rotation.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Random } from '../../lib/random.ts';
+import type { Connection, Transport } from '../../transport/transport.ts';
+import { ManagedConnection } from './managed-connection.ts';
+import { PatientTimer } from './patient-timer.ts';
+import { UnaryDials } from './unary-dials.ts';
 
 /** Calls share a failed connection until it has this age, so that their retries do not dial once each. */
 const REPLACE_AFTER_MS = 500;

@@ -2,15 +2,15 @@
  * Keeps a long-lived stream on a member that is serving. While no link is serving, it opens further links on the
  * connections that the ConnectionManager chooses. The current link stays in use until a better one is ready.
  */
-import { reconnectPauseMs, shortened } from '../../core/backoff.js';
-import { type LinkState, PATIENCE_MS, type Search } from '../../core/connection-policy.js';
-import type { QuorateError } from '../../core/quorate-error.js';
-import type { Metadata } from '../../transport/transport.js';
-import type { CallerOptions, ClientState } from '../caller.js';
-import type { ConnectionManager, Seeker } from './connection-manager.js';
-import { codeOfEnd, describeEnd, type LinkEnd } from './link-end.js';
-import { Link, type LinkReader } from './link.js';
-import type { ManagedConnection } from './managed-connection.js';
+import { reconnectPauseMs, shortened } from '../../core/backoff.ts';
+import { type LinkState, PATIENCE_MS, type Search } from '../../core/connection-policy.ts';
+import type { QuorateError } from '../../core/quorate-error.ts';
+import type { Metadata } from '../../transport/transport.ts';
+import type { CallerOptions, ClientState } from '../caller.ts';
+import type { ConnectionManager, Seeker } from './connection-manager.ts';
+import { codeOfEnd, describeEnd, type LinkEnd } from './link-end.ts';
+import { Link, type LinkReader } from './link.ts';
+import type { ManagedConnection } from './managed-connection.ts';
 
 /** The most links that are open beside the current one. */
 const CANDIDATES_MAX = 4;

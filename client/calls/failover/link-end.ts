@@ -1,7 +1,7 @@
-import type { ErrorCode } from '../../core/error-code.js';
-import type { Refusal } from '../../core/session-ledger.js';
-import type { CallStatus } from '../../transport/transport.js';
-import { classifyStatus, codeOfFailure } from '../call-faults.js';
+import type { ErrorCode } from '../../core/error-code.ts';
+import type { Refusal } from '../../core/session-ledger.ts';
+import type { CallStatus } from '../../transport/transport.ts';
+import { classifyStatus, codeOfFailure } from '../call-faults.ts';
 
 /** Why a Link has failed. */
 export type LinkEnd =

@@ -3,18 +3,18 @@
  * its messages arrive on time. etcd sends no heartbeats, so its silence counts only while a response
  * is pending.
  */
-import { HEARTBEAT_MS, HEARTBEATS_HEADER } from '#common/heartbeats.js';
-import { backoffDelayMs, type BackoffPolicy } from '../../core/backoff.js';
-import { type LinkState, PATIENCE_MS } from '../../core/connection-policy.js';
-import type { Clock } from '../../lib/clock.js';
-import type { CallStatus, Metadata, Stream } from '../../transport/transport.js';
-import { MalformedMessage } from '../../wire/byte-reader.js';
-import { type Heartbeat, readHeartbeat } from '../../wire/heartbeat-wire.js';
-import { KEEP_ALIVE } from '../../wire/lease-wire.js';
-import type { ConnectionManager } from './connection-manager.js';
-import type { LinkEnd } from './link-end.js';
-import type { ManagedConnection } from './managed-connection.js';
-import { PatientTimer, STALL_MS } from './patient-timer.js';
+import { HEARTBEAT_MS, HEARTBEATS_HEADER } from '../../../common/heartbeats.ts';
+import { backoffDelayMs, type BackoffPolicy } from '../../core/backoff.ts';
+import { type LinkState, PATIENCE_MS } from '../../core/connection-policy.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { CallStatus, Metadata, Stream } from '../../transport/transport.ts';
+import { MalformedMessage } from '../../wire/byte-reader.ts';
+import { type Heartbeat, readHeartbeat } from '../../wire/heartbeat-wire.ts';
+import { KEEP_ALIVE } from '../../wire/lease-wire.ts';
+import type { ConnectionManager } from './connection-manager.ts';
+import type { LinkEnd } from './link-end.ts';
+import type { ManagedConnection } from './managed-connection.ts';
+import { PatientTimer, STALL_MS } from './patient-timer.ts';
 
 /**
  * Once a message is due, a link is checked every `checkMs`. The other fields count consecutive checks without data.

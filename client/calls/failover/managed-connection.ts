@@ -1,6 +1,6 @@
 /** A connection of the ConnectionManager, with what the client knows about it. */
-import { type ConnectionFacts, type Health, type LinkState, PATIENCE_MS } from '../../core/connection-policy.js';
-import type { Clock } from '../../lib/clock.js';
+import { type ConnectionFacts, type Health, type LinkState, PATIENCE_MS } from '../../core/connection-policy.ts';
+import type { Clock } from '../../lib/clock.ts';
 import type {
   CallStatus,
   Connection,
@@ -9,11 +9,11 @@ import type {
   StreamHandler,
   UnaryDone,
   UnaryOptions,
-} from '../../transport/transport.js';
-import type { Heartbeat } from '../../wire/heartbeat-wire.js';
-import { KEEP_ALIVE } from '../../wire/lease-wire.js';
-import { classifyStatus } from '../call-faults.js';
-import { STALL_MS } from './patient-timer.js';
+} from '../../transport/transport.ts';
+import type { Heartbeat } from '../../wire/heartbeat-wire.ts';
+import { KEEP_ALIVE } from '../../wire/lease-wire.ts';
+import { classifyStatus } from '../call-faults.ts';
+import { STALL_MS } from './patient-timer.ts';
 
 const FAILING_STATES: readonly LinkState[] = ['stopping', 'overdue', 'lagging', 'leaderless'];
 /** A slow unary call that ends with one of these statuses suggests a bad member. */

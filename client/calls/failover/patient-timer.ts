@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
 
 /** A timer that fires this late shows that the event loop has stalled. */
 export const STALL_MS = 100;

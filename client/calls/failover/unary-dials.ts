@@ -1,9 +1,9 @@
 /** Moves a unary call that waits for a handshake to a fresh connection, if that one is established first. */
-import { HEARTBEAT_MS } from '#common/heartbeats.js';
-import { CALL_DIAL_INTERVAL_MS, freshDialAt } from '../../core/dial-deadlines.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Connection } from '../../transport/transport.js';
-import type { ManagedConnection } from './managed-connection.js';
+import { HEARTBEAT_MS } from '../../../common/heartbeats.ts';
+import { CALL_DIAL_INTERVAL_MS, freshDialAt } from '../../core/dial-deadlines.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Connection } from '../../transport/transport.ts';
+import type { ManagedConnection } from './managed-connection.ts';
 
 /** A connection dials on its first call. This RPC has no side effects, and an error response is enough. */
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';

@@ -2,18 +2,18 @@
  * Keeps a client with its cluster. A response of another cluster is refused and starts a survey of all addresses, from
  * which `nextCluster` decides. The client's own traffic triggers the probes, so no timer keeps an idle process alive.
  */
-import { successionOf } from '#common/cluster-lineage.js';
-import { formatId } from '#common/format.js';
-import { nextCluster, servingClusters, type Sighting } from '../../core/cluster-rule.js';
-import type { MemberRotation } from '../../core/member-rotation.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import type { Connection } from '../../transport/transport.js';
-import type { ConnectionManager } from '../failover/connection-manager.js';
-import type { ManagedConnection } from '../failover/managed-connection.js';
-import { pause, waitAtMost } from '../waiting.js';
-import { PROBE_MS, type ProbeResult } from './probe.js';
+import { successionOf } from '../../../common/cluster-lineage.ts';
+import { formatId } from '../../../common/format.ts';
+import { nextCluster, servingClusters, type Sighting } from '../../core/cluster-rule.ts';
+import type { MemberRotation } from '../../core/member-rotation.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { Connection } from '../../transport/transport.ts';
+import type { ConnectionManager } from '../failover/connection-manager.ts';
+import type { ManagedConnection } from '../failover/managed-connection.ts';
+import { pause, waitAtMost } from '../waiting.ts';
+import { PROBE_MS, type ProbeResult } from './probe.ts';
 
 /** Once an endpoint has responded, `connect` waits for silent endpoints twice as long as that took, within these limits. */
 const PROBE_WAIT_MIN_MS = 200;

@@ -10,12 +10,12 @@ import type {
   StreamHandler,
   UnaryDone,
   UnaryOptions,
-} from '../../transport/transport.js';
-import { clusterIdOfFrame, clusterIdOfResponse } from '../../wire/cluster-id.js';
-import { isHeartbeat } from '../../wire/heartbeat-wire.js';
-import { classifyStatus } from '../call-faults.js';
-import type { ManagedConnection } from '../failover/managed-connection.js';
-import type { ClusterGuard, Verification } from './cluster-guard.js';
+} from '../../transport/transport.ts';
+import { clusterIdOfFrame, clusterIdOfResponse } from '../../wire/cluster-id.ts';
+import { isHeartbeat } from '../../wire/heartbeat-wire.ts';
+import { classifyStatus } from '../call-faults.ts';
+import type { ManagedConnection } from '../failover/managed-connection.ts';
+import type { ClusterGuard, Verification } from './cluster-guard.ts';
 
 const SESSION = '/quorate.v1.Session/Exchange';
 const READS: ReadonlySet<string> = new Set(['/etcdserverpb.KV/Range', '/etcdserverpb.Maintenance/Status']);

@@ -1,11 +1,11 @@
 /** Finds out to which cluster a member belongs, and whether it has a leader. */
-import { AUTHENTICATE, encodeLogin } from '../../wire/auth-wire.js';
-import { clusterIdOfResponse } from '../../wire/cluster-id.js';
-import type { Sighting } from '../../core/cluster-rule.js';
-import type { CallStatus, Connection, UnaryOptions } from '../../transport/transport.js';
-import type { Tokens } from '../authenticator.js';
-import { classifyStatus } from '../call-faults.js';
-import type { CredentialSource } from '../credentials.js';
+import { AUTHENTICATE, encodeLogin } from '../../wire/auth-wire.ts';
+import { clusterIdOfResponse } from '../../wire/cluster-id.ts';
+import type { Sighting } from '../../core/cluster-rule.ts';
+import type { CallStatus, Connection, UnaryOptions } from '../../transport/transport.ts';
+import type { Tokens } from '../authenticator.ts';
+import { classifyStatus } from '../call-faults.ts';
+import type { CredentialSource } from '../credentials.ts';
 
 const STATUS = '/etcdserverpb.Maintenance/Status';
 const AUTH_STATUS = '/etcdserverpb.Auth/AuthStatus';

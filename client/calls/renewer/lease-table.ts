@@ -3,8 +3,8 @@
  * event loop last ran. Each lease has a slot, which only the renewer writes after the first write. A slot is a seqlock:
  * its version is odd during a write, so a reader can detect a torn read without blocking.
  */
-import type { Moment } from '../../core/lease-deadline.js';
-import { type Clock, systemClock } from '../../lib/clock.js';
+import type { Moment } from '../../core/lease-deadline.ts';
+import { type Clock, systemClock } from '../../lib/clock.ts';
 
 /** A monotonic clock in ms with the same origin in all threads, unlike `performance.now`. Precise to a microsecond. */
 export const sharedClock: Clock = { ...systemClock, now: () => Number(process.hrtime.bigint() / 1_000n) / 1_000 };

@@ -1,8 +1,8 @@
 /** The messages between the main thread and the renewer thread. */
-import type { LastLogin } from '../authenticator.js';
-import type { LoadedCredentials } from '../credentials.js';
-import type { GrantedLease } from '../stream/kept-lease.js';
-import type { TlsOptions } from '../../transport/tls-credentials.js';
+import type { LastLogin } from '../authenticator.ts';
+import type { LoadedCredentials } from '../credentials.ts';
+import type { GrantedLease } from '../stream/kept-lease.ts';
+import type { TlsOptions } from '../../transport/tls-credentials.ts';
 
 /** The `workerData` of the renewer thread. */
 export interface RenewerData {

@@ -3,16 +3,16 @@
  * lease once the main loop has not run for half the TTL, so that a hung process loses its locks.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { createConnectivity } from '../connectivity.js';
-import { CredentialSource } from '../credentials.js';
-import type { KeptLease } from '../stream/kept-lease.js';
-import { LeaseKeeper } from '../stream/lease-keeper.js';
-import { silentLogger } from '../../lib/logger.js';
-import { systemRandom } from '../../lib/random.js';
-import { GrpcTransport } from '../../transport/grpc-transport.js';
-import { LeaseTable, sharedClock } from './lease-table.js';
-import { readPassword } from '../../transport/password-file.js';
-import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
+import { createConnectivity } from '../connectivity.ts';
+import { CredentialSource } from '../credentials.ts';
+import type { KeptLease } from '../stream/kept-lease.ts';
+import { LeaseKeeper } from '../stream/lease-keeper.ts';
+import { silentLogger } from '../../lib/logger.ts';
+import { systemRandom } from '../../lib/random.ts';
+import { GrpcTransport } from '../../transport/grpc-transport.ts';
+import { LeaseTable, sharedClock } from './lease-table.ts';
+import { readPassword } from '../../transport/password-file.ts';
+import type { FromRenewer, RenewerData, ToRenewer } from './messages.ts';
 
 const { memory, addresses, tls, auth, proxy, identity } = workerData as RenewerData;
 const table = new LeaseTable(memory);

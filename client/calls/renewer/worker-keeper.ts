@@ -4,18 +4,18 @@
  */
 import { join } from 'node:path';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
-import type { LeaseId } from '../../core/ids.js';
-import { LeaseDeadline, type LeaseState, momentOf } from '../../core/lease-deadline.js';
-import type { MemberRotation } from '../../core/member-rotation.js';
-import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
-import type { Authenticator } from '../authenticator.js';
-import { withTimeout } from '../waiting.js';
-import type { GrantedLease, HeldLease, LeaseEvents } from '../stream/kept-lease.js';
-import type { Keeper } from '../stream/lease-keeper.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { LEASES_MAX, LeaseTable, sharedClock } from './lease-table.js';
-import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
+import type { LeaseId } from '../../core/ids.ts';
+import { LeaseDeadline, type LeaseState, momentOf } from '../../core/lease-deadline.ts';
+import type { MemberRotation } from '../../core/member-rotation.ts';
+import { invalidArgument, QuorateError } from '../../core/quorate-error.ts';
+import type { Authenticator } from '../authenticator.ts';
+import { withTimeout } from '../waiting.ts';
+import type { GrantedLease, HeldLease, LeaseEvents } from '../stream/kept-lease.ts';
+import type { Keeper } from '../stream/lease-keeper.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { LEASES_MAX, LeaseTable, sharedClock } from './lease-table.ts';
+import type { FromRenewer, RenewerData, ToRenewer } from './messages.ts';
 
 /** How often the main event loop writes a heartbeat to the LeaseTable shared with the lease renewal thread. */
 const TICK_MS = 50;
@@ -279,7 +279,7 @@ function newWorker(workerData: RenewerData): Worker {
   try {
     // A CommonJS bundle has only `__dirname`. Keep the `new URL(...)` expression below literal, as bundlers detect it.
     if (here === undefined) return new Worker(join(__dirname, 'renewer.js'), options);
-    return new Worker(new URL('./renewer.js', import.meta.url), options);
+    return new Worker(new URL('./renewer.ts', import.meta.url), options);
   } catch (error) {
     throw notStarted(error);
   }

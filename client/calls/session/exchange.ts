@@ -1,12 +1,12 @@
 /** One session stream (the Exchange RPC) to one member. It handles the handshake and frames, but not the requests. */
-import { QuorateError } from '../../core/quorate-error.js';
-import type { Clock } from '../../lib/clock.js';
-import { closeSessionFrame, openFrame } from '../../wire/client-frames.js';
-import { eachReply, type Leadership, serverFrame, type Welcome } from '../../wire/server-frames.js';
-import { classifyStatus, codeOfFailure } from '../call-faults.js';
-import type { LinkEnd } from '../failover/link-end.js';
-import type { Link, LinkReader } from '../failover/link.js';
-import { waitAtMost } from '../waiting.js';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { closeSessionFrame, openFrame } from '../../wire/client-frames.ts';
+import { eachReply, type Leadership, serverFrame, type Welcome } from '../../wire/server-frames.ts';
+import { classifyStatus, codeOfFailure } from '../call-faults.ts';
+import type { LinkEnd } from '../failover/link-end.ts';
+import type { Link, LinkReader } from '../failover/link.ts';
+import { waitAtMost } from '../waiting.ts';
 
 export const EXCHANGE = '/quorate.v1.Session/Exchange';
 /** The longest that `closeSession` waits for its reply. A session that is not closed expires later. */

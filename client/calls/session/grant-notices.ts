@@ -2,8 +2,8 @@
  * The notices that the member owes the session's main stream. A member that has subscribed the stream to an event of a
  * lock request sends exactly one notice for it, so this table mirrors the member's, and shares its limit.
  */
-import { QuorateError } from '../../core/quorate-error.js';
-import type { AwaitedEvent, Notice, PendingNotice } from '../../wire/grant-wire.js';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { AwaitedEvent, Notice, PendingNotice } from '../../wire/grant-wire.ts';
 
 export class GrantNotices {
   readonly #pending = new Map<string, PromiseWithResolvers<Notice | undefined>>();

@@ -1,11 +1,11 @@
 /** Sends the session's background requests: no-op writes that keep it from expiring, liveness probes, and renewals. */
-import type { LeaseId } from '../../core/ids.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { requestFields, serializableFreshness } from '../../wire/client-frames.js';
-import { bufferFrom } from '../../wire/bytes.js';
-import { keepAliveMessage, readKeepAliveResponse, type Renewed } from '../../wire/lease-wire.js';
-import type { Request } from '../../wire/request.js';
-import { PendingCall } from '../pending-call.js';
+import type { LeaseId } from '../../core/ids.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { requestFields, serializableFreshness } from '../../wire/client-frames.ts';
+import { bufferFrom } from '../../wire/bytes.ts';
+import { keepAliveMessage, readKeepAliveResponse, type Renewed } from '../../wire/lease-wire.ts';
+import type { Request } from '../../wire/request.ts';
+import { PendingCall } from '../pending-call.ts';
 
 const EMPTY = Buffer.alloc(0);
 /** An encoded RangeRequest `{ key: '\0', count_only: true }`, the cheapest possible read. */

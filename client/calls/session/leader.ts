@@ -1,9 +1,9 @@
-import { addressOf } from '#common/endpoints.js';
-import { optionalPauseMs } from '../../core/backoff.js';
-import type { Timer } from '../../lib/clock.js';
-import type { Leadership } from '../../wire/server-frames.js';
-import type { CallerOptions } from '../caller.js';
-import type { ConnectionManager } from '../failover/connection-manager.js';
+import { addressOf } from '../../../common/endpoints.ts';
+import { optionalPauseMs } from '../../core/backoff.ts';
+import type { Timer } from '../../lib/clock.ts';
+import type { Leadership } from '../../wire/server-frames.ts';
+import type { CallerOptions } from '../caller.ts';
+import type { ConnectionManager } from '../failover/connection-manager.ts';
 
 interface LeaderMoveOptions extends Pick<CallerOptions, 'rotation' | 'load' | 'clock' | 'onEvent'> {
   readonly connections: ConnectionManager;

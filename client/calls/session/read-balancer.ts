@@ -1,11 +1,11 @@
 /** Distributes reads that any member can serve across all members, round-robin. */
-import { INT32_MAX } from '../../core/numbers.js';
-import { serializableFreshness } from '../../wire/client-frames.js';
-import type { Request } from '../../wire/request.js';
-import { ResponseReader } from '../../wire/response-reader.js';
-import type { LinkOwner } from '../failover/failover.js';
-import type { PendingCall } from '../pending-call.js';
-import { ReadStream, type ReadStreamOptions } from './read-stream.js';
+import { INT32_MAX } from '../../core/numbers.ts';
+import { serializableFreshness } from '../../wire/client-frames.ts';
+import type { Request } from '../../wire/request.ts';
+import { ResponseReader } from '../../wire/response-reader.ts';
+import type { LinkOwner } from '../failover/failover.ts';
+import type { PendingCall } from '../pending-call.ts';
+import { ReadStream, type ReadStreamOptions } from './read-stream.ts';
 
 export class ReadBalancer {
   readonly #options: ReadStreamOptions;

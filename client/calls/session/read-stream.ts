@@ -3,17 +3,17 @@
  * stops serving, its pending reads are handed back to be retried on the main stream. It opens on first use, and reopens
  * with exponential backoff.
  */
-import { optionalPauseMs } from '../../core/backoff.js';
-import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
-import type { ResponseReader } from '../../wire/response-reader.js';
-import { cancelRequest, requestsFrame } from '../../wire/client-frames.js';
-import { eachReply, FAILURE_FIELD, readFailure } from '../../wire/server-frames.js';
-import type { CallerOptions } from '../caller.js';
-import type { FailoverOptions } from '../failover/failover.js';
-import { codeOfEnd } from '../failover/link-end.js';
-import { Link } from '../failover/link.js';
-import { EXCHANGE, Exchange, type ExchangeOptions } from './exchange.js';
-import type { PendingCall } from '../pending-call.js';
+import { optionalPauseMs } from '../../core/backoff.ts';
+import { type Refusal, SessionLedger } from '../../core/session-ledger.ts';
+import type { ResponseReader } from '../../wire/response-reader.ts';
+import { cancelRequest, requestsFrame } from '../../wire/client-frames.ts';
+import { eachReply, FAILURE_FIELD, readFailure } from '../../wire/server-frames.ts';
+import type { CallerOptions } from '../caller.ts';
+import type { FailoverOptions } from '../failover/failover.ts';
+import { codeOfEnd } from '../failover/link-end.ts';
+import { Link } from '../failover/link.ts';
+import { EXCHANGE, Exchange, type ExchangeOptions } from './exchange.ts';
+import type { PendingCall } from '../pending-call.ts';
 
 const FRAME_BYTES_MAX = 512 * 1024;
 

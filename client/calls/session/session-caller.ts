@@ -2,19 +2,19 @@
  * Sends requests over a session, which applies each write at most once despite retries. It keeps one main stream,
  * preferably to the leader, and batches the requests of one tick into one frame. SessionLedger does the bookkeeping.
  */
-import { assert } from '#common/assert.js';
-import type { ErrorCode } from '../../core/error-code.js';
-import { SESSION_WINDOW } from '../../core/load-control.js';
-import type { MemberTime } from '../../core/member-time.js';
-import { deadlineAfter } from '../../core/numbers.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import type { ResponseReader } from '../../wire/response-reader.js';
-import { cancelRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';
-import { readNotice } from '../../wire/grant-wire.js';
-import type { Request } from '../../wire/request.js';
+import { assert } from '../../../common/assert.ts';
+import type { ErrorCode } from '../../core/error-code.ts';
+import { SESSION_WINDOW } from '../../core/load-control.ts';
+import type { MemberTime } from '../../core/member-time.ts';
+import { deadlineAfter } from '../../core/numbers.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import { type Refusal, SessionLedger } from '../../core/session-ledger.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { ResponseReader } from '../../wire/response-reader.ts';
+import { cancelRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.ts';
+import { readNotice } from '../../wire/grant-wire.ts';
+import type { Request } from '../../wire/request.ts';
 import {
   eachReply,
   FAILURE_FIELD,
@@ -22,22 +22,22 @@ import {
   readFailure,
   VOID_FIELD,
   type Welcome,
-} from '../../wire/server-frames.js';
-import { codeOfFailure } from '../call-faults.js';
-import type { Caller, CallerOptions, CallerStats, CallOptions, ClientState, Writes } from '../caller.js';
-import { Failover, type FailoverOptions, LINK_PROBLEMS } from '../failover/failover.js';
-import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
-import type { Link } from '../failover/link.js';
-import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js';
-import type { GrantNotices } from './grant-notices.js';
-import type { History } from '../history.js';
-import { LeaderMove } from './leader.js';
-import type { DroppedCalls } from '../dropped-calls.js';
-import { PendingCall } from '../pending-call.js';
-import { isLocalRead, ReadBalancer } from './read-balancer.js';
-import { SessionKeepalive, type SessionRenewals } from './keepalive.js';
-import { PendingCalls } from '../pending-calls.js';
-import { warnOfRefusal, warnOfRefusedLink } from '../refusal-warnings.js';
+} from '../../wire/server-frames.ts';
+import { codeOfFailure } from '../call-faults.ts';
+import type { Caller, CallerOptions, CallerStats, CallOptions, ClientState, Writes } from '../caller.ts';
+import { Failover, type FailoverOptions, LINK_PROBLEMS } from '../failover/failover.ts';
+import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.ts';
+import type { Link } from '../failover/link.ts';
+import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.ts';
+import type { GrantNotices } from './grant-notices.ts';
+import type { History } from '../history.ts';
+import { LeaderMove } from './leader.ts';
+import type { DroppedCalls } from '../dropped-calls.ts';
+import { PendingCall } from '../pending-call.ts';
+import { isLocalRead, ReadBalancer } from './read-balancer.ts';
+import { SessionKeepalive, type SessionRenewals } from './keepalive.ts';
+import { PendingCalls } from '../pending-calls.ts';
+import { warnOfRefusal, warnOfRefusedLink } from '../refusal-warnings.ts';
 
 /** The target size of a frame, well below the 2 MiB that members accept by default. One large request may exceed it. */
 const FRAME_BYTES_MAX = 512 * 1024;

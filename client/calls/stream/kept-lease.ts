@@ -1,10 +1,10 @@
 /** The client's state of one lease that a LeaseKeeper renews. */
-import { freshDialAt } from '../../core/dial-deadlines.js';
-import type { LeaseId } from '../../core/ids.js';
-import { type BindingFields, LeaseBinding } from '../../core/lease-binding.js';
-import { LeaseDeadline, type LeaseState, type Moment, momentOf } from '../../core/lease-deadline.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Renewed } from '../../wire/lease-wire.js';
+import { freshDialAt } from '../../core/dial-deadlines.ts';
+import type { LeaseId } from '../../core/ids.ts';
+import { type BindingFields, LeaseBinding } from '../../core/lease-binding.ts';
+import { LeaseDeadline, type LeaseState, type Moment, momentOf } from '../../core/lease-deadline.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { Renewed } from '../../wire/lease-wire.ts';
 
 /** A renewal is overdue after a sixth of the TTL, or after this long if that is less. */
 const RESPONSE_MS_MAX = 2_000;

@@ -5,16 +5,16 @@
  * In a process that works in long synchronous slices, a response takes up to two slices, and a new connection about ten.
  * Such a process renews after every slice, and on the session, which is already open and sends all renewals in one message.
  */
-import type { LeaseId } from '../../core/ids.js';
-import { momentOf } from '../../core/lease-deadline.js';
-import type { QuorateError } from '../../core/quorate-error.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import type { SessionRenewals } from '../session/keepalive.js';
-import { type GrantedLease, type HeldLease, KeptLease, type LeaseEvents } from './kept-lease.js';
-import type { StreamOptions } from './member-stream.js';
-import type { RenewalStream } from './renewal-stream.js';
-import { RenewalStreams } from './renewal-streams.js';
+import type { LeaseId } from '../../core/ids.ts';
+import { momentOf } from '../../core/lease-deadline.ts';
+import type { QuorateError } from '../../core/quorate-error.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { SessionRenewals } from '../session/keepalive.ts';
+import { type GrantedLease, type HeldLease, KeptLease, type LeaseEvents } from './kept-lease.ts';
+import type { StreamOptions } from './member-stream.ts';
+import type { RenewalStream } from './renewal-stream.ts';
+import { RenewalStreams } from './renewal-streams.ts';
 
 /** How often to check the clocks for a suspended machine or a blocked event loop. A short TTL shortens the interval. */
 const CHECK_INTERVAL_MS = 1_000;

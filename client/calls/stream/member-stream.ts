@@ -2,14 +2,14 @@
  * A watch or observe stream that follows a serving member until it is ended or fails permanently. Its owner sends the
  * initial requests and decodes the messages through MemberStreamHooks.
  */
-import type { Revision } from '../../core/ids.js';
-import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
-import { classifyStatus } from '../call-faults.js';
-import type { ClientState } from '../caller.js';
-import { Failover, type FailoverOptions, type LinkOwner } from '../failover/failover.js';
-import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
-import { warnOfRefusedLink } from '../refusal-warnings.js';
-import type { Logger } from '../../lib/logger.js';
+import type { Revision } from '../../core/ids.ts';
+import { isUnavailable, QuorateError } from '../../core/quorate-error.ts';
+import { classifyStatus } from '../call-faults.ts';
+import type { ClientState } from '../caller.ts';
+import { Failover, type FailoverOptions, type LinkOwner } from '../failover/failover.ts';
+import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.ts';
+import { warnOfRefusedLink } from '../refusal-warnings.ts';
+import type { Logger } from '../../lib/logger.ts';
 
 export interface StreamOptions extends FailoverOptions {
   readonly logger?: Pick<Logger, 'warn'> | undefined;

@@ -3,10 +3,10 @@
  * skips intermediate states. States that are older than one already received are ignored, unless a linearizable read
  * shows that the cluster was rolled back.
  */
-import type { QuorateError } from '../../core/quorate-error.js';
-import { type Observed, observeMessage, readObserved } from '../../wire/observe-wire.js';
-import type { History } from '../history.js';
-import { MemberStream, type MemberStreamOptions } from './member-stream.js';
+import type { QuorateError } from '../../core/quorate-error.ts';
+import { type Observed, observeMessage, readObserved } from '../../wire/observe-wire.ts';
+import type { History } from '../history.ts';
+import { MemberStream, type MemberStreamOptions } from './member-stream.ts';
 
 const METHOD = '/quorate.v1.Coordination/Observe';
 

@@ -2,15 +2,15 @@
  * Reads a range with `KV.RangeStream`. It makes one attempt and throws no errors: the caller reads whatever is left in
  * pages, which have the retries, the failover and the login.
  */
-import { messageOf } from '../../core/quorate-error.js';
-import type { Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { onAbort } from '../../lib/on-abort.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { readRangeChunk } from '../../wire/kv-responses.js';
-import { ResponseReader } from '../../wire/response-reader.js';
-import type { CallerOptions, CallOptions } from '../caller.js';
-import { StreamReader } from './stream-reader.js';
+import { messageOf } from '../../core/quorate-error.ts';
+import type { Timer } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { readRangeChunk } from '../../wire/kv-responses.ts';
+import { ResponseReader } from '../../wire/response-reader.ts';
+import type { CallerOptions, CallOptions } from '../caller.ts';
+import { StreamReader } from './stream-reader.ts';
 
 export interface RangeStreamDeps
   extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'tokens' | 'namespaceLength' | 'timeoutMs' | 'clock'> {

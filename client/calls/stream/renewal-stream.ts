@@ -1,9 +1,9 @@
 /** One keepalive stream to one member. It matches the responses to the renewals, and sets their deadline. */
-import type { CallStatus } from '../../transport/transport.js';
-import { keepAliveMessage, readKeepAliveResponse, REBIND_ID, type Renewed } from '../../wire/lease-wire.js';
-import type { Failover, LinkOwner } from '../failover/failover.js';
-import type { Link } from '../failover/link.js';
-import type { KeptLease, Renewal } from './kept-lease.js';
+import type { CallStatus } from '../../transport/transport.ts';
+import { keepAliveMessage, readKeepAliveResponse, REBIND_ID, type Renewed } from '../../wire/lease-wire.ts';
+import type { Failover, LinkOwner } from '../failover/failover.ts';
+import type { Link } from '../failover/link.ts';
+import type { KeptLease, Renewal } from './kept-lease.ts';
 
 export interface RenewalHooks {
   onResponse(stream: RenewalStream, renewal: Renewal, response: Renewed): void;

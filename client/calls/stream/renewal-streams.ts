@@ -3,13 +3,13 @@
  * member. Leases with `releaseOnDisconnect` are bound to the main and the spare stream, so that the crash of one member
  * starts no grace period.
  */
-import { optionalPauseMs } from '../../core/backoff.js';
-import { KEEP_ALIVE } from '../../wire/lease-wire.js';
-import { Failover } from '../failover/failover.js';
-import { codeOfEnd } from '../failover/link-end.js';
-import type { StreamOptions } from './member-stream.js';
-import { type RenewalHooks, RenewalStream } from './renewal-stream.js';
-import { warnOfRefusedLink } from '../refusal-warnings.js';
+import { optionalPauseMs } from '../../core/backoff.ts';
+import { KEEP_ALIVE } from '../../wire/lease-wire.ts';
+import { Failover } from '../failover/failover.ts';
+import { codeOfEnd } from '../failover/link-end.ts';
+import type { StreamOptions } from './member-stream.ts';
+import { type RenewalHooks, RenewalStream } from './renewal-stream.ts';
+import { warnOfRefusedLink } from '../refusal-warnings.ts';
 
 /** After this many spare streams in a row have reached the main stream's member, the further tries back off. */
 const SPARE_TRIES = 6;

@@ -1,4 +1,4 @@
-import type { CallStatus, Stream, StreamHandler } from '../../transport/transport.js';
+import type { CallStatus, Stream, StreamHandler } from '../../transport/transport.ts';
 
 /** Lets one consumer read the messages of a gRPC stream at its own pace, with backpressure. */
 export class StreamReader {

@@ -1,7 +1,7 @@
-import type { Revision } from '../../core/ids.js';
-import type { QuorateError } from '../../core/quorate-error.js';
-import { WatchPosition } from '../../core/watch-position.js';
-import type { WatchEvent, WatchSpec } from '../../wire/watch-wire.js';
+import type { Revision } from '../../core/ids.ts';
+import type { QuorateError } from '../../core/quorate-error.ts';
+import { WatchPosition } from '../../core/watch-position.ts';
+import type { WatchEvent, WatchSpec } from '../../wire/watch-wire.ts';
 
 /** An item that a WatchFeed delivers to the reader of a watch. */
 export type WatchNotification =

@@ -2,14 +2,14 @@
  * Multiplexes all watches of a client over one gRPC stream that fails over between members. A slow reader does not
  * block other watches: when its buffer is full, its watcher is canceled, and later re-created where it stopped.
  */
-import { backoffMs } from '../../core/backoff.js';
-import type { Revision } from '../../core/ids.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import type { Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { Queue } from '../../lib/queue.js';
-import { MalformedMessage } from '../../wire/byte-reader.js';
-import type { Namespace } from '../../wire/key-range.js';
+import { backoffMs } from '../../core/backoff.ts';
+import type { Revision } from '../../core/ids.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { Timer } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { Queue } from '../../lib/queue.ts';
+import { MalformedMessage } from '../../wire/byte-reader.ts';
+import type { Namespace } from '../../wire/key-range.ts';
 import {
   ALL_WATCHERS,
   readWatchResponse,
@@ -19,12 +19,12 @@ import {
   watchProgressMessage,
   type WatchEvent,
   type WatchSpec,
-} from '../../wire/watch-wire.js';
-import { faultOfText } from '../call-faults.js';
-import type { History } from '../history.js';
-import { MemberStream, type MemberStreamOptions } from './member-stream.js';
-import { WatchFeed } from './watch-feed.js';
-import { warnOfRefusal } from '../refusal-warnings.js';
+} from '../../wire/watch-wire.ts';
+import { faultOfText } from '../call-faults.ts';
+import type { History } from '../history.ts';
+import { MemberStream, type MemberStreamOptions } from './member-stream.ts';
+import { WatchFeed } from './watch-feed.ts';
+import { warnOfRefusal } from '../refusal-warnings.ts';
 
 const METHOD = '/etcdserverpb.Watch/Watch';
 /** How long the stream stays open without watches. Servers close connections that reset streams too often. */

@@ -2,9 +2,9 @@
 import { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { FastifyReply } from 'fastify';
-import { afterRouteHooks, beforeRouteHooks } from './payload-hooks.js';
-import { normalizeHeaders, observe, recordResponse } from './raw-response.js';
-import { BODY_BYTES_MAX, decompress, type HeaderValues, type RawResponse } from './stored-response.js';
+import { afterRouteHooks, beforeRouteHooks } from './payload-hooks.ts';
+import { normalizeHeaders, observe, recordResponse } from './raw-response.ts';
+import { BODY_BYTES_MAX, decompress, type HeaderValues, type RawResponse } from './stored-response.ts';
 
 export interface HandlerRunDeps {
   readonly reply: FastifyReply;

@@ -1,7 +1,7 @@
 /** The errors and storage names that the idempotency key and the rate limit share. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { invalidArgument } from '../../core/quorate-error.js';
-import { type HttpError, unavailableError } from '../http-error.js';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import { type HttpError, unavailableError } from '../http-error.ts';
 
 /** Sets `Retry-After`, which has whole seconds. */
 export function setRetryAfter(reply: FastifyReply, ms = 1_000): void {

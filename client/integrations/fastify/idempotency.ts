@@ -1,21 +1,21 @@
 /** Implements the `Idempotency-Key` header with `client.once`, whose result is the response of the route's handler. */
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
-import { ttlOf } from '../../api/txn.js';
-import { waitAtMost } from '../../calls/waiting.js';
-import type { Client } from '../../client.js';
-import { checkTtl } from '../../core/durations.js';
-import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import type { Grant } from '../../recipes/locks/grant.js';
-import { computeDigest, computeSortedDigest } from '../digest.js';
-import { HttpError } from '../http-error.js';
-import { type Recording, runHandler } from './handler-run.js';
-import { identifyCaller, formatRoute, setRetryAfter, unavailable } from './http.js';
-import { addPayloadHooks } from './payload-hooks.js';
-import { normalizeHeaders } from './raw-response.js';
-import { replay } from './replay.js';
-import { type ResponseContext, type StoredResponse, toRecord } from './stored-response.js';
+import { ttlOf } from '../../api/txn.ts';
+import { waitAtMost } from '../../calls/waiting.ts';
+import type { Client } from '../../client.ts';
+import { checkTtl } from '../../core/durations.ts';
+import { checkMs, invalid } from '../../core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument, isQuorateError } from '../../core/quorate-error.ts';
+import type { Grant } from '../../recipes/locks/grant.ts';
+import { computeDigest, computeSortedDigest } from '../digest.ts';
+import { HttpError } from '../http-error.ts';
+import { type Recording, runHandler } from './handler-run.ts';
+import { identifyCaller, formatRoute, setRetryAfter, unavailable } from './http.ts';
+import { addPayloadHooks } from './payload-hooks.ts';
+import { normalizeHeaders } from './raw-response.ts';
+import { replay } from './replay.ts';
+import { type ResponseContext, type StoredResponse, toRecord } from './stored-response.ts';
 
 /** The route option `config.quorate.idempotency`. */
 export interface IdempotencyOptions {

@@ -1,12 +1,12 @@
 /** The entry point `quorate/fastify`. It needs Fastify 5. */
-import type { Client } from '../../client.js';
-import type { Grant } from '../../recipes/locks/grant.js';
-import type { QuorateRouteConfig } from './plugin.js';
+import type { Client } from '../../client.ts';
+import type { Grant } from '../../recipes/locks/grant.ts';
+import type { QuorateRouteConfig } from './plugin.ts';
 
-export type { ClientSource } from '../client-source.js';
-export type { IdempotencyOptions } from './idempotency.js';
-export { fastifyQuorate, type FastifyQuorateOptions, type QuorateRouteConfig } from './plugin.js';
-export type { RateLimitOptions } from './rate-limit.js';
+export type { ClientSource } from '../client-source.ts';
+export type { IdempotencyOptions } from './idempotency.ts';
+export { fastifyQuorate, type FastifyQuorateOptions, type QuorateRouteConfig } from './plugin.ts';
+export type { RateLimitOptions } from './rate-limit.ts';
 
 declare module 'fastify' {
   interface FastifyInstance {

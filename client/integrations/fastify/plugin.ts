@@ -1,15 +1,15 @@
 import type { FastifyBaseLogger, FastifyInstance, FastifyPluginAsync, RouteOptions } from 'fastify';
-import type { WithPasswordFile } from '../../api/connect-options.js';
-import { isReady } from '../../api/readiness.js';
-import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
-import type { Client } from '../../client.js';
-import { wrongType } from '../../core/argument-types.js';
-import { invalid } from '../../core/numbers.js';
-import { checkOptions } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
-import type { Logger } from '../../lib/logger.js';
-import { addIdempotency, type IdempotencyOptions } from './idempotency.js';
-import { addRateLimit, type RateCheck, type RateLimitOptions } from './rate-limit.js';
+import type { WithPasswordFile } from '../../api/connect-options.ts';
+import { isReady } from '../../api/readiness.ts';
+import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.ts';
+import type { Client } from '../../client.ts';
+import { wrongType } from '../../core/argument-types.ts';
+import { invalid } from '../../core/numbers.ts';
+import { checkOptions } from '../../core/option-names.ts';
+import { invalidArgument, isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { addIdempotency, type IdempotencyOptions } from './idempotency.ts';
+import { addRateLimit, type RateCheck, type RateLimitOptions } from './rate-limit.ts';
 
 /** Options of {@link fastifyQuorate}. An unknown option fails the startup with INVALID_ARGUMENT. */
 export interface FastifyQuorateOptions extends ClientSource {

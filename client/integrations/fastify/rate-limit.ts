@@ -1,13 +1,13 @@
 import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
-import type { Client } from '../../client.js';
-import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import type { RateDecision, RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
-import { computeDigest } from '../digest.js';
-import { HttpError } from '../http-error.js';
-import { PermitSource } from '../permit-source.js';
-import { identifyCaller, formatRoute, setRetryAfter, unavailable } from './http.js';
-import { callerNetwork } from './network.js';
+import type { Client } from '../../client.ts';
+import { checkMs, invalid } from '../../core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import type { RateDecision, RateLimiterOptions } from '../../recipes/data/rate-limiter.ts';
+import { computeDigest } from '../digest.ts';
+import { HttpError } from '../http-error.ts';
+import { PermitSource } from '../permit-source.ts';
+import { identifyCaller, formatRoute, setRetryAfter, unavailable } from './http.ts';
+import { callerNetwork } from './network.ts';
 
 /** The route option `config.quorate.rateLimit`. Each caller may send `limit` requests per `window` ms. */
 export interface RateLimitOptions extends RateLimiterOptions {

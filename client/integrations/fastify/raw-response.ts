@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from 'node:http';
 import type { FastifyReply } from 'fastify';
-import { BODY_BYTES_MAX, type HeaderValues, type RawResponse, toPayload } from './stored-response.js';
+import { BODY_BYTES_MAX, type HeaderValues, type RawResponse, toPayload } from './stored-response.ts';
 
 /** Calls `listener` with the arguments of each successful call of a method. */
 export function observe<Target extends object>(

@@ -1,8 +1,8 @@
 import type { FastifyReply } from 'fastify';
-import { HttpError } from '../http-error.js';
-import { EXCHANGE_HEADER, isCredential, RESULT_HEADERS, TRANSPORT_HEADER } from './header-kinds.js';
-import { beforeRouteHooks } from './payload-hooks.js';
-import { replaceResponse } from './raw-response.js';
+import { HttpError } from '../http-error.ts';
+import { EXCHANGE_HEADER, isCredential, RESULT_HEADERS, TRANSPORT_HEADER } from './header-kinds.ts';
+import { beforeRouteHooks } from './payload-hooks.ts';
+import { replaceResponse } from './raw-response.ts';
 import {
   decompress,
   fromRecord,
@@ -11,7 +11,7 @@ import {
   type ResponseContext,
   type StoredResponse,
   toPayload,
-} from './stored-response.js';
+} from './stored-response.ts';
 
 /** What a hook writes into a header if it reads state that only the handler sets. */
 const MISSING_VALUE = /^$|\b(undefined|null|NaN)\b/;

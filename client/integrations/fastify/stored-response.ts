@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { MIMEType } from 'node:util';
 import zlib from 'node:zlib';
-import { isCredential, RESULT_HEADERS, TRANSPORT_HEADER } from './header-kinds.js';
+import { isCredential, RESULT_HEADERS, TRANSPORT_HEADER } from './header-kinds.ts';
 
 export type HeaderValues = Readonly<Record<string, number | string | string[] | undefined>>;
 

@@ -1,6 +1,6 @@
-import { hasMethod, wrongType } from '../../core/argument-types.js';
-import { FENCE_NAME_BYTES_MAX } from '../../core/holder.js';
-import { type ErrorFacts, invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import { hasMethod, wrongType } from '../../core/argument-types.ts';
+import { FENCE_NAME_BYTES_MAX } from '../../core/holder.ts';
+import { type ErrorFacts, invalidArgument, QuorateError } from '../../core/quorate-error.ts';
 
 /** The part of a held lock that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
 export interface FencingGrant {

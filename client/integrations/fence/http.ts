@@ -1,12 +1,12 @@
 /** Sends and checks fencing tokens over HTTP, in the header `Fencing-Token: NAME;TOKEN`. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
-import { hasMethod, wrongType } from '../../core/argument-types.js';
-import { withCauses } from '../../core/lock-loss.js';
-import { checkOptions } from '../../core/option-names.js';
-import { assertNotLost } from '../../core/outage-options.js';
-import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import { isStaleClaim } from '../../core/sql-state.js';
-import { assertClaim, type Claim, fencedOff } from './claim.js';
+import { hasMethod, wrongType } from '../../core/argument-types.ts';
+import { withCauses } from '../../core/lock-loss.ts';
+import { checkOptions } from '../../core/option-names.ts';
+import { assertNotLost } from '../../core/outage-options.ts';
+import { invalidArgument, isQuorateError } from '../../core/quorate-error.ts';
+import { isStaleClaim } from '../../core/sql-state.ts';
+import { assertClaim, type Claim, fencedOff } from './claim.ts';
 
 const HEADER = 'Fencing-Token';
 

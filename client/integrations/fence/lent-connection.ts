@@ -1,7 +1,7 @@
 /** Wraps the connection that the callback of `fenced` receives, to confine it to the fenced transaction. */
-import { hasMethod } from '../../core/argument-types.js';
-import { invalidArgument, propertyOf, QuorateError } from '../../core/quorate-error.js';
-import type { LossWatch } from './loss-watch.js';
+import { hasMethod } from '../../core/argument-types.ts';
+import { invalidArgument, propertyOf, QuorateError } from '../../core/quorate-error.ts';
+import type { LossWatch } from './loss-watch.ts';
 
 const senders: ReadonlySet<string | symbol> = new Set(['query', 'execute', 'prepare']);
 const boundaries: ReadonlySet<string | symbol> = new Set(['beginTransaction', 'commit', 'rollback']);

@@ -1,7 +1,7 @@
-import { assertNotLost } from '../../core/outage-options.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import { onAbort } from '../../lib/on-abort.js';
-import type { FencingGrant } from './claim.js';
+import { assertNotLost } from '../../core/outage-options.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import type { FencingGrant } from './claim.ts';
 
 /** Detects that a grant is permanently lost, so that its transaction can never commit. */
 export class LossWatch {

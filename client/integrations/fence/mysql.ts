@@ -1,6 +1,6 @@
 /** Fencing for MySQL and MariaDB. The `mysql2/promise` driver is typed structurally and never imported. */
-import { type IsolationLevel, type SqlTransaction, endedEarly } from './sql-transaction.js';
-import { propertyOf } from '../../core/quorate-error.js';
+import { type IsolationLevel, type SqlTransaction, endedEarly } from './sql-transaction.ts';
+import { propertyOf } from '../../core/quorate-error.ts';
 
 /** A connection checked out of a `mysql2/promise` pool. */
 export interface MysqlConnection {

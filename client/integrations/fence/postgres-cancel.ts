@@ -1,6 +1,6 @@
 /** Sends PostgreSQL's CancelRequest, which needs no login and no slot of the pool, and which PgBouncer forwards. */
-import { hasMethod } from '../../core/argument-types.js';
-import { propertyOf } from '../../core/quorate-error.js';
+import { hasMethod } from '../../core/argument-types.ts';
+import { propertyOf } from '../../core/quorate-error.ts';
 
 /** The timeout of a cancel request, including its connection. */
 const CANCEL_MS = 2_000;

@@ -2,9 +2,9 @@
  * The SQL functions that claim a fence. They call no helper function, because an installation may have granted EXECUTE
  * only on the documented ones. See contributing/adr/0055-fence-in-the-database.md.
  */
-import { STALE_CLAIM } from '../../core/sql-state.js';
-import { FENCE_NAME_BYTES_MAX } from '../../core/holder.js';
-import { isClaimed, recordClaim, START_MAINTENANCE } from './postgres-records.js';
+import { STALE_CLAIM } from '../../core/sql-state.ts';
+import { FENCE_NAME_BYTES_MAX } from '../../core/holder.ts';
+import { isClaimed, recordClaim, START_MAINTENANCE } from './postgres-records.ts';
 
 /** The seconds for which a shared claim pauses after a wait, so that a successor's retry goes first. */
 const YIELD_SECONDS = 0.1;

@@ -4,11 +4,11 @@
  *
  * The keys of the locks are a protocol between releases and languages: see docs/guides/other-languages.md.
  */
-import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.js';
-import { sqlStateOf } from '../../core/sql-state.js';
-import { type Logger, warnOnce } from '../../lib/logger.js';
-import { type PgConnection, type PgPool, PgTransaction } from './postgres.js';
-import type { FencedTransactionOptions } from './sql-transaction.js';
+import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.ts';
+import { sqlStateOf } from '../../core/sql-state.ts';
+import { type Logger, warnOnce } from '../../lib/logger.ts';
+import { type PgConnection, type PgPool, PgTransaction } from './postgres.ts';
+import type { FencedTransactionOptions } from './sql-transaction.ts';
 
 /** How long a claim waits for the fence's row before each search for stale transactions. */
 const EVICT_AFTER_MS = 1_000;

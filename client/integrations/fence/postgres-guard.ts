@@ -1,5 +1,5 @@
 /** The SQL functions with which a table's triggers reject writes without a claim. */
-import { IS_IN_MAINTENANCE, IS_RECORDING, isRecorded } from './postgres-records.js';
+import { IS_IN_MAINTENANCE, IS_RECORDING, isRecorded } from './postgres-records.ts';
 
 /** The SQLSTATE of a write without a claim. */
 const NOT_CLAIMED = 'QF002';

@@ -1,11 +1,11 @@
 /** A sink for `client.feed` that stores the cursor in the same PostgreSQL transaction as the effects of each batch. */
-import { hasMethod, wrongType } from '../../core/argument-types.js';
-import { propertyOf, QuorateError } from '../../core/quorate-error.js';
-import type { FeedBatch, FeedSink } from '../../recipes/feed/feed.js';
-import type { Claim, FencingGrant } from './claim.js';
-import { createPgTables, type PgConnection, type PgConnectionOf, type PgPool } from './postgres.js';
-import { fenced } from './sql.js';
-import { checkTransactionOptions, type FencedTransactionOptions } from './sql-transaction.js';
+import { hasMethod, wrongType } from '../../core/argument-types.ts';
+import { propertyOf, QuorateError } from '../../core/quorate-error.ts';
+import type { FeedBatch, FeedSink } from '../../recipes/feed/feed.ts';
+import type { Claim, FencingGrant } from './claim.ts';
+import { createPgTables, type PgConnection, type PgConnectionOf, type PgPool } from './postgres.ts';
+import { fenced } from './sql.ts';
+import { checkTransactionOptions, type FencedTransactionOptions } from './sql-transaction.ts';
 
 const CREATE = 'CREATE TABLE IF NOT EXISTS feed_cursors (name text PRIMARY KEY, revision bigint NOT NULL)';
 const LOAD = 'SELECT revision FROM feed_cursors WHERE name = $1';

@@ -1,5 +1,5 @@
 /** Adapts the `ioredis` and `redis` clients, which are typed structurally and never imported. */
-import { invalidArgument, propertyOf } from '../../core/quorate-error.js';
+import { invalidArgument, propertyOf } from '../../core/quorate-error.ts';
 
 /** A client or cluster of `ioredis` (`call`), or a client or pool of `redis` (`sendCommand`). */
 export type RedisClient =

@@ -1,9 +1,9 @@
 /** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
 import { randomUUID } from 'node:crypto';
-import { hasMethod, wrongType } from '../../core/argument-types.js';
-import { assertNotLost } from '../../core/outage-options.js';
-import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
-import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
+import { hasMethod, wrongType } from '../../core/argument-types.ts';
+import { assertNotLost } from '../../core/outage-options.ts';
+import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.ts';
+import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.ts';
 import {
   evaluate,
   isCluster,
@@ -11,7 +11,7 @@ import {
   type RedisCluster,
   type RedisSentinel,
   unappliedPrefix,
-} from './redis-client.js';
+} from './redis-client.ts';
 
 /** A Redis command in redis-cli order: the command name, its key, and the remaining arguments. */
 export type RedisCommand = readonly [command: string, key: string, ...args: (string | Buffer)[]];

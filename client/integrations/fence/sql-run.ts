@@ -1,13 +1,13 @@
 /** The course of one fenced transaction on a connection: claim, callback, and commit or rollback. */
-import type { Holder } from '../../core/holder.js';
-import { assertNotLost } from '../../core/outage-options.js';
-import { isQuorateError, messageOf, propertyOf, QuorateError } from '../../core/quorate-error.js';
-import { sqlStateOf } from '../../core/sql-state.js';
-import { warnEveryMinute } from '../../lib/logger.js';
-import { type Claim, fencedOff, outcomeUnknown } from './claim.js';
-import { lend } from './lent-connection.js';
-import type { LossWatch } from './loss-watch.js';
-import type { SqlTransaction } from './sql-transaction.js';
+import type { Holder } from '../../core/holder.ts';
+import { assertNotLost } from '../../core/outage-options.ts';
+import { isQuorateError, messageOf, propertyOf, QuorateError } from '../../core/quorate-error.ts';
+import { sqlStateOf } from '../../core/sql-state.ts';
+import { warnEveryMinute } from '../../lib/logger.ts';
+import { type Claim, fencedOff, outcomeUnknown } from './claim.ts';
+import { lend } from './lent-connection.ts';
+import type { LossWatch } from './loss-watch.ts';
+import type { SqlTransaction } from './sql-transaction.ts';
 
 /** How long a claim waits before it logs a warning. */
 const WARN_AFTER_MS = 3_000;

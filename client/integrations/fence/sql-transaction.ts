@@ -1,8 +1,8 @@
 /** The driver-independent transaction interface that `fenced` uses. */
-import { invalid } from '../../core/numbers.js';
-import { checkOptions } from '../../core/option-names.js';
-import type { QuorateError } from '../../core/quorate-error.js';
-import { outcomeUnknown } from './claim.js';
+import { invalid } from '../../core/numbers.ts';
+import { checkOptions } from '../../core/option-names.ts';
+import type { QuorateError } from '../../core/quorate-error.ts';
+import { outcomeUnknown } from './claim.ts';
 
 const ISOLATION_LEVELS = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'] as const;
 

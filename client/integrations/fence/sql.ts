@@ -2,17 +2,17 @@
  * SQL transactions guarded by a lock. Each stores its fencing token before it reads, so no earlier lock holder can
  * change what it has read.
  */
-import { hasMethod, wrongType } from '../../core/argument-types.js';
-import { holderOf } from '../../core/holder.js';
-import { assertNotLost } from '../../core/outage-options.js';
-import { invalidArgument } from '../../core/quorate-error.js';
-import { assertClaim, type Claim } from './claim.js';
-import { LossWatch } from './loss-watch.js';
-import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransaction } from './mysql.js';
-import { createPgTables, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';
-import { EvictingTransaction } from './postgres-eviction.js';
-import { SqlRun } from './sql-run.js';
-import { checkTransactionOptions, type FencedTransactionOptions, type SqlTransaction } from './sql-transaction.js';
+import { hasMethod, wrongType } from '../../core/argument-types.ts';
+import { holderOf } from '../../core/holder.ts';
+import { assertNotLost } from '../../core/outage-options.ts';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import { assertClaim, type Claim } from './claim.ts';
+import { LossWatch } from './loss-watch.ts';
+import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransaction } from './mysql.ts';
+import { createPgTables, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.ts';
+import { EvictingTransaction } from './postgres-eviction.ts';
+import { SqlRun } from './sql-run.ts';
+import { checkTransactionOptions, type FencedTransactionOptions, type SqlTransaction } from './sql-transaction.ts';
 
 /** A connection pool of `pg` or `mysql2/promise`. */
 export type SqlPool = PgPool | MysqlPool;

@@ -1,14 +1,14 @@
 /** Keeps a `@LeaderOnly` method in its election for as long as the application runs. */
-import { reportProgress } from '../../api/progress.js';
-import { pause } from '../../calls/waiting.js';
-import type { Client } from '../../client.js';
-import { messageOf } from '../../core/quorate-error.js';
-import type { Logger } from '../../lib/logger.js';
-import type { Term } from '../../recipes/elections/term.js';
-import { RestartBackoff } from '../../recipes/supervision/restart-backoff.js';
-import { isAbortError } from '../../recipes/supervision/stopping.js';
-import { stopWatching } from '../../recipes/supervision/supervise.js';
-import type { Job } from './find-jobs.js';
+import { reportProgress } from '../../api/progress.ts';
+import { pause } from '../../calls/waiting.ts';
+import type { Client } from '../../client.ts';
+import { messageOf } from '../../core/quorate-error.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { Term } from '../../recipes/elections/term.ts';
+import { RestartBackoff } from '../../recipes/supervision/restart-backoff.ts';
+import { isAbortError } from '../../recipes/supervision/stopping.ts';
+import { stopWatching } from '../../recipes/supervision/supervise.ts';
+import type { Job } from './find-jobs.ts';
 
 /** How often an idle leader checks whether the application has called `term.resign`, which aborts no signal. */
 const RESIGNED_CHECK_MS = 1_000;

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../core/quorate-error.js';
+import { invalidArgument } from '../../core/quorate-error.ts';
 
 /** Throws INVALID_ARGUMENT unless the arguments of a decorator describe an instance method. Returns `Class.method`. */
 export function checkMethod(

@@ -1,7 +1,7 @@
 /** Finds the job methods of an application's providers and controllers. */
 import { MetadataScanner, type ModulesContainer } from '@nestjs/core';
-import { invalidArgument } from '../../core/quorate-error.js';
-import { findJobSpec, type JobSpec } from './job-decorators.js';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import { findJobSpec, type JobSpec } from './job-decorators.ts';
 
 export type Job = JobSpec & {
   /** `Class.method`, for messages. */

@@ -1,6 +1,6 @@
-import { isReady } from '../../api/readiness.js';
-import type { ClientState } from '../../calls/caller.js';
-import type { Client } from '../../client.js';
+import { isReady } from '../../api/readiness.ts';
+import type { ClientState } from '../../calls/caller.ts';
+import type { Client } from '../../client.ts';
 
 /** The result of {@link QuorateHealthIndicator.check}, in the format of a `@nestjs/terminus` health indicator. */
 export type QuorateHealth = Record<string, { readonly status: 'up' | 'down'; readonly state: ClientState }>;

@@ -1,16 +1,16 @@
 /** Decorators that mark a method as a background job. They only record metadata, which jobs.ts reads at startup. */
-import { reconnectMsOf } from '../../core/disconnect-options.js';
-import { checkTtl } from '../../core/durations.js';
-import { invalid } from '../../core/numbers.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import { outageGraceOf } from '../../core/outage-options.js';
-import { invalidArgument } from '../../core/quorate-error.js';
-import type { CronRun } from '../../recipes/cron/run.js';
-import { CRON_OPTIONS, type CronOptions, type IntervalCronOptions } from '../../recipes/cron/spec.js';
-import type { LeadOptions } from '../../recipes/elections/election.js';
-import type { Term } from '../../recipes/elections/term.js';
-import { keysToRead } from '../../recipes/locks/grant-values.js';
-import { checkMethod } from './check-method.js';
+import { reconnectMsOf } from '../../core/disconnect-options.ts';
+import { checkTtl } from '../../core/durations.ts';
+import { invalid } from '../../core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { outageGraceOf } from '../../core/outage-options.ts';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import type { CronRun } from '../../recipes/cron/run.ts';
+import { CRON_OPTIONS, type CronOptions, type IntervalCronOptions } from '../../recipes/cron/spec.ts';
+import type { LeadOptions } from '../../recipes/elections/election.ts';
+import type { Term } from '../../recipes/elections/term.ts';
+import { keysToRead } from '../../recipes/locks/grant-values.ts';
+import { checkMethod } from './check-method.ts';
 
 /** Options of {@link LeaderOnly}. They mean the same as for `election.lead`. */
 export type LeaderOnlyOptions = Omit<LeadOptions, 'timeout' | 'signal' | 'lease' | 'restart'>;

@@ -1,13 +1,13 @@
 import type { OnApplicationBootstrap, OnModuleDestroy } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
-import { waitAtMost } from '../../calls/waiting.js';
-import type { Client } from '../../client.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import type { Logger } from '../../lib/logger.js';
-import { stopReason } from '../../recipes/supervision/stopping.js';
-import { campaign } from './campaign.js';
-import { findJobs, type Job } from './find-jobs.js';
-import { keepRunning } from './keep-running.js';
+import { waitAtMost } from '../../calls/waiting.ts';
+import type { Client } from '../../client.ts';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { stopReason } from '../../recipes/supervision/stopping.ts';
+import { campaign } from './campaign.ts';
+import { findJobs, type Job } from './find-jobs.ts';
+import { keepRunning } from './keep-running.ts';
 
 export interface JobsDeps {
   readonly client: Client;

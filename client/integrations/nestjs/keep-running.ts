@@ -1,11 +1,11 @@
 /** Runs an `@EveryInstance` method, and restarts it after an error. */
-import { pause } from '../../calls/waiting.js';
-import type { Client } from '../../client.js';
-import { messageOf } from '../../core/quorate-error.js';
-import type { Logger } from '../../lib/logger.js';
-import { RestartBackoff } from '../../recipes/supervision/restart-backoff.js';
-import { isAbortError } from '../../recipes/supervision/stopping.js';
-import type { Job } from './find-jobs.js';
+import { pause } from '../../calls/waiting.ts';
+import type { Client } from '../../client.ts';
+import { messageOf } from '../../core/quorate-error.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { RestartBackoff } from '../../recipes/supervision/restart-backoff.ts';
+import { isAbortError } from '../../recipes/supervision/stopping.ts';
+import type { Job } from './find-jobs.ts';
 
 /** Calls the method until it returns or rules out a retry, `signal` aborts or the client closes. Never rejects. */
 export async function keepRunning(client: Client, job: Job, logger: Logger, signal: AbortSignal): Promise<void> {

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import { Logger as NestLogger } from '@nestjs/common';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { Logger } from '../../lib/logger.js';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { Logger } from '../../lib/logger.ts';
 
 /** Returns a client logger that writes to Nest's logger, with the context `Quorate`. */
 export function nestLogger(): Logger {

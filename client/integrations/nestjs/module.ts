@@ -1,17 +1,17 @@
 import * as nest from '@nestjs/common';
 import type { DynamicModule, FactoryProvider, ModuleMetadata, OnApplicationShutdown, Type } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
-import type { WithPasswordFile } from '../../api/connect-options.js';
-import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
-import { Client } from '../../client.js';
-import { wrongType } from '../../core/argument-types.js';
-import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
-import type { Logger } from '../../lib/logger.js';
-import { QuorateHealthIndicator, QuorateReadinessIndicator } from './health.js';
-import { Jobs } from './jobs.js';
-import { nestLogger } from './logger.js';
+import type { WithPasswordFile } from '../../api/connect-options.ts';
+import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.ts';
+import { Client } from '../../client.ts';
+import { wrongType } from '../../core/argument-types.ts';
+import { checkMs, invalid } from '../../core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument, QuorateError } from '../../core/quorate-error.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateHealthIndicator, QuorateReadinessIndicator } from './health.ts';
+import { Jobs } from './jobs.ts';
+import { nestLogger } from './logger.ts';
 
 /** Options of {@link QuorateModule.forRoot}. An unknown option fails the startup with INVALID_ARGUMENT. */
 export interface QuorateModuleOptions extends ClientSource {

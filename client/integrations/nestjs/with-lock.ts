@@ -1,16 +1,16 @@
 import { Inject } from '@nestjs/common';
-import { CallContext } from '../../api/call-context.js';
-import { Client } from '../../client.js';
-import { reconnectMsOf } from '../../core/disconnect-options.js';
-import { checkTtl } from '../../core/durations.js';
-import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import { outageGraceOf } from '../../core/outage-options.js';
-import { invalidArgument } from '../../core/quorate-error.js';
-import type { RunOptions } from '../../recipes/locks/run-under.js';
-import type { Grant } from '../../recipes/locks/grant.js';
-import { keysToRead } from '../../recipes/locks/grant-values.js';
-import { checkMethod } from './check-method.js';
+import { CallContext } from '../../api/call-context.ts';
+import { Client } from '../../client.ts';
+import { reconnectMsOf } from '../../core/disconnect-options.ts';
+import { checkTtl } from '../../core/durations.ts';
+import { checkMs, invalid } from '../../core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { outageGraceOf } from '../../core/outage-options.ts';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import type { RunOptions } from '../../recipes/locks/run-under.ts';
+import type { Grant } from '../../recipes/locks/grant.ts';
+import { keysToRead } from '../../recipes/locks/grant-values.ts';
+import { checkMethod } from './check-method.ts';
 
 /** Options of {@link WithLock}. They mean the same as for `mutex.run`. */
 export interface WithLockOptions extends Omit<RunOptions, 'signal' | 'lease' | 'timeout'> {

@@ -1,6 +1,6 @@
 /** Loads `@opentelemetry/api`, an optional peer dependency. */
 import type * as OpenTelemetry from '@opentelemetry/api';
-import { QuorateError } from '../../core/quorate-error.js';
+import { QuorateError } from '../../core/quorate-error.ts';
 
 export type Api = typeof OpenTelemetry;
 

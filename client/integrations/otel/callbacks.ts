@@ -3,10 +3,10 @@
  * out of the trace of their registration, which would otherwise grow for as long as the process lives.
  */
 import type { Span } from '@opentelemetry/api';
-import { isQuorateError, messageOf } from '../../core/quorate-error.js';
-import type { CallbackEvent, CallbackTrace, WorkerEvent } from '../../recipes/supervision/callback-trace.js';
-import { endSpan, failSpan } from './conventions.js';
-import { type Instruments, subscribe } from './instruments.js';
+import { isQuorateError, messageOf } from '../../core/quorate-error.ts';
+import type { CallbackEvent, CallbackTrace, WorkerEvent } from '../../recipes/supervision/callback-trace.ts';
+import { endSpan, failSpan } from './conventions.ts';
+import { type Instruments, subscribe } from './instruments.ts';
 
 export function instrumentCallbacks(instruments: Instruments): () => void {
   const { api, tracer, unended } = instruments;

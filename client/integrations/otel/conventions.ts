@@ -1,8 +1,8 @@
 /** OpenTelemetry's semantic attributes for database clients, and conversions between spans and W3C `traceparent`. */
 import type { Attributes, Span, SpanContext } from '@opentelemetry/api';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { Api } from './api.js';
-import type { Instruments } from './instruments.js';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { Api } from './api.ts';
+import type { Instruments } from './instruments.ts';
 
 export const SYSTEM: Attributes = { 'db.system.name': 'quorate' };
 

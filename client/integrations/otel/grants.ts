@@ -3,9 +3,9 @@
  * their own histograms, because they depend on the application and not on the cluster's latency.
  */
 import type { Attributes, Span } from '@opentelemetry/api';
-import type { GrantEvent, GrantTrace } from '../../recipes/locks/grant-trace.js';
-import { endSpan, errorAttributes, parseTraceparent, SYSTEM, formatTraceparent } from './conventions.js';
-import { type Instruments, subscribe } from './instruments.js';
+import type { GrantEvent, GrantTrace } from '../../recipes/locks/grant-trace.ts';
+import { endSpan, errorAttributes, parseTraceparent, SYSTEM, formatTraceparent } from './conventions.ts';
+import { type Instruments, subscribe } from './instruments.ts';
 
 interface Phase {
   readonly span: Span;

@@ -1,14 +1,14 @@
 /** The entry point of `@quorate/client/otel`. */
-import { checkMethod } from '../../core/argument-types.js';
-import { checkOptions } from '../../core/option-names.js';
+import { checkMethod } from '../../core/argument-types.ts';
+import { checkOptions } from '../../core/option-names.ts';
 import type { MeterProvider, Span, TracerProvider } from '@opentelemetry/api';
-import { loadApi } from './api.js';
-import { instrumentCallbacks } from './callbacks.js';
-import { instrumentGrants } from './grants.js';
-import { lazyMetrics } from './instruments.js';
-import { instrumentRequests } from './requests.js';
-import { instrumentWatches } from './watches.js';
-import { instrumentWork } from './work.js';
+import { loadApi } from './api.ts';
+import { instrumentCallbacks } from './callbacks.ts';
+import { instrumentGrants } from './grants.ts';
+import { lazyMetrics } from './instruments.ts';
+import { instrumentRequests } from './requests.ts';
+import { instrumentWatches } from './watches.ts';
+import { instrumentWork } from './work.ts';
 
 /** Options of {@link instrument}. */
 export interface InstrumentOptions {

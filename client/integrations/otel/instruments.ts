@@ -1,7 +1,7 @@
 /** The tracer and metric factory that the OpenTelemetry subscribers share. */
 import { channel } from 'node:diagnostics_channel';
 import type { Meter, MeterProvider, Span, Tracer } from '@opentelemetry/api';
-import type { Api } from './api.js';
+import type { Api } from './api.ts';
 
 export interface Instruments {
   readonly api: Api;

@@ -1,8 +1,8 @@
 /** Records one span and one duration per request, covering all retries. Lock acquisitions are traced in grants.ts. */
 import type { Attributes, Span } from '@opentelemetry/api';
-import type { RequestTrace } from '../../api/tracing.js';
-import { endSpan, errorAttributes, serverAttributes, SYSTEM, formatTraceparent } from './conventions.js';
-import { type Instruments, subscribe } from './instruments.js';
+import type { RequestTrace } from '../../api/tracing.ts';
+import { endSpan, errorAttributes, serverAttributes, SYSTEM, formatTraceparent } from './conventions.ts';
+import { type Instruments, subscribe } from './instruments.ts';
 
 interface Begun {
   readonly span: Span;

@@ -1,6 +1,6 @@
 /** Counts how often watches fall behind or lose events. Returns a function that stops counting. */
-import type { WatchTrace } from '../../api/tracing.js';
-import { type Instruments, subscribe } from './instruments.js';
+import type { WatchTrace } from '../../api/tracing.ts';
+import { type Instruments, subscribe } from './instruments.ts';
 
 export function instrumentWatches({ lazyMetric }: Pick<Instruments, 'lazyMetric'>): () => void {
   const troubles = lazyMetric((meter) =>

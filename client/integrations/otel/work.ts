@@ -1,6 +1,6 @@
 /** Records the metrics of registries, partitions, queues and feeds. Returns a function that stops recording. */
-import type { WorkTrace } from '../../api/tracing.js';
-import { type Instruments, subscribe } from './instruments.js';
+import type { WorkTrace } from '../../api/tracing.ts';
+import { type Instruments, subscribe } from './instruments.ts';
 
 const METRICS: Readonly<
   Record<WorkTrace['metric'], readonly ['counter' | 'gauge', unit: string, description: string]>

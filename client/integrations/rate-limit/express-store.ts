@@ -1,6 +1,6 @@
-import type { Client } from '../../client.js';
-import { invalidArgument } from '../../core/quorate-error.js';
-import { HitCounter, parseRule, type RateLimitStoreOptions, type Rule, unsupported } from './hit-counter.js';
+import type { Client } from '../../client.ts';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import { HitCounter, parseRule, type RateLimitStoreOptions, type Rule, unsupported } from './hit-counter.ts';
 
 /** The `store` option of `express-rate-limit`, which calls these methods. */
 export interface ExpressRateLimitStore {

@@ -1,5 +1,5 @@
-import type { Client } from '../../client.js';
-import { HitCounter, type Hits, parseRule, type RateLimitStoreOptions, unsupported } from './hit-counter.js';
+import type { Client } from '../../client.ts';
+import { HitCounter, type Hits, parseRule, type RateLimitStoreOptions, unsupported } from './hit-counter.ts';
 
 /** An instance of the `store` option of `@fastify/rate-limit`, which calls these methods. */
 export interface FastifyRateLimitStore {

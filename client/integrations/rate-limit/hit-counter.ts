@@ -1,12 +1,12 @@
 /** Presents `client.rateLimiter` as the request counter that rate limit middleware expects. */
-import type { Client } from '../../client.js';
-import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions } from '../../core/option-names.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import { COUNT_ONLY, LIMIT_MAX, WINDOW_MS_MAX, WINDOW_MS_MIN } from '../../recipes/data/rate-limiter.js';
-import { computeDigest } from '../digest.js';
-import { unavailableError } from '../http-error.js';
-import { PermitSource } from '../permit-source.js';
+import type { Client } from '../../client.ts';
+import { checkMs, invalid } from '../../core/numbers.ts';
+import { checkOptions } from '../../core/option-names.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import { COUNT_ONLY, LIMIT_MAX, WINDOW_MS_MAX, WINDOW_MS_MIN } from '../../recipes/data/rate-limiter.ts';
+import { computeDigest } from '../digest.ts';
+import { unavailableError } from '../http-error.ts';
+import { PermitSource } from '../permit-source.ts';
 
 /** Options of `expressRateLimitStore` and `fastifyRateLimitStore`. */
 export interface RateLimitStoreOptions {

@@ -3,26 +3,26 @@
  * key, so the others proceed even if the last one to arrive dies. The last participant to leave deletes that key, or else
  * the first of the next group. Every transaction is idempotent, and so is retried.
  */
-import type { LoggerDeps } from '../../lib/logger.js';
-import { assert } from '#common/assert.js';
-import { cmp, del, get, put } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
-import { checkTtl } from '../../core/durations.js';
-import type { Revision } from '../../core/ids.js';
-import { describeWaits, type FailureSource } from '../../calls/timeout-errors.js';
-import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, usableOptions } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { cleanUp } from '../runtime/cleanup.js';
-import type { LeaseUse } from '../runtime/lease-pool.js';
-import { randomId } from '../../lib/random.js';
-import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
-import { commitWithRetries, isUnavailableOrBusy, type RetryOptions } from '../runtime/retry.js';
-import { untilRange } from '../runtime/range-mirror.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { checkStringName } from '../runtime/arguments.js';
+import type { LoggerDeps } from '../../lib/logger.ts';
+import { assert } from '../../../common/assert.ts';
+import { cmp, del, get, put } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { timeLeft, type TimeLeft } from '../../calls/waiting.ts';
+import { checkTtl } from '../../core/durations.ts';
+import type { Revision } from '../../core/ids.ts';
+import { describeWaits, type FailureSource } from '../../calls/timeout-errors.ts';
+import { checkInteger } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, usableOptions } from '../../core/option-names.ts';
+import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { cleanUp } from '../runtime/cleanup.ts';
+import type { LeaseUse } from '../runtime/lease-pool.ts';
+import { randomId } from '../../lib/random.ts';
+import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.ts';
+import { commitWithRetries, isUnavailableOrBusy, type RetryOptions } from '../runtime/retry.ts';
+import { untilRange } from '../runtime/range-mirror.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { checkStringName } from '../runtime/arguments.ts';
 
 /** Options of {@link Barrier.enter}. */
 export interface EnterOptions {

@@ -1,17 +1,17 @@
 /** A latch stores its participant list and one empty key per participant, which `countDown` deletes. */
-import { cmp, del, get, put } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
-import { revision } from '../../core/ids.js';
-import { describeWaits } from '../../calls/timeout-errors.js';
-import { invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
-import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { commitWithRetries, withRetries } from '../runtime/retry.js';
-import { untilRange } from '../runtime/range-mirror.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { checkStringName } from '../runtime/arguments.js';
+import { cmp, del, get, put } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { timeLeft, type TimeLeft } from '../../calls/waiting.ts';
+import { revision } from '../../core/ids.ts';
+import { describeWaits } from '../../calls/timeout-errors.ts';
+import { invalid } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.ts';
+import { invalidArgument, type QuorateError } from '../../core/quorate-error.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { commitWithRetries, withRetries } from '../runtime/retry.ts';
+import { untilRange } from '../runtime/range-mirror.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { checkStringName } from '../runtime/arguments.ts';
 
 /** The maximum number of participants, limited because a single transaction creates all their keys. */
 const PARTICIPANTS_MAX = 100;

@@ -1,8 +1,8 @@
 /** Computes when the slots (scheduled times) of a schedule are due, and how late their runs may start. */
 import { createHash } from 'node:crypto';
-import { slotText } from '#common/recipes/schedule-keys.js';
-import type { Slots } from './slots.js';
-import type { Spec } from './spec.js';
+import { slotText } from '../../../common/recipes/schedule-keys.ts';
+import type { Slots } from './slots.ts';
+import type { Spec } from './spec.ts';
 
 /**
  * A run may start up to this late even if a newer run is due, unless `startWithin` is shorter. Otherwise, under a

@@ -3,18 +3,18 @@
  * key to the newest of them, so later claims for the same or older slots fail. A resent transaction recognizes its
  * claim ID in `last`, so a lost response does not lose the slots.
  */
-import { type ScheduleKeys, slotOfKey, slotText } from '#common/recipes/schedule-keys.js';
-import { lastFrom, lastText, runFrom, type RunRecord } from '#common/recipes/schedule-records.js';
-import { cmp, type Condition, del, get, type LeaseLike, type Op, put } from '../../api/txn.js';
-import { commitWithRetries, isUnavailableOrBusy } from '../runtime/retry.js';
-import { type Random, randomId } from '../../lib/random.js';
-import type { KeyRange } from '../../wire/key-range.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { Attempt } from './schedule-state.js';
-import type { CronDeps } from './cron-deps.js';
-import { selectRanges } from './ownership.js';
-import { expiredEntries, longestSuccess } from './retention.js';
-import type { LocalOptions } from './spec.js';
+import { type ScheduleKeys, slotOfKey, slotText } from '../../../common/recipes/schedule-keys.ts';
+import { lastFrom, lastText, runFrom, type RunRecord } from '../../../common/recipes/schedule-records.ts';
+import { cmp, type Condition, del, get, type LeaseLike, type Op, put } from '../../api/txn.ts';
+import { commitWithRetries, isUnavailableOrBusy } from '../runtime/retry.ts';
+import { type Random, randomId } from '../../lib/random.ts';
+import type { KeyRange } from '../../wire/key-range.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { Attempt } from './schedule-state.ts';
+import type { CronDeps } from './cron-deps.ts';
+import { selectRanges } from './ownership.ts';
+import { expiredEntries, longestSuccess } from './retention.ts';
+import type { LocalOptions } from './spec.ts';
 
 export interface ClaimArgs {
   readonly deps: CronDeps;

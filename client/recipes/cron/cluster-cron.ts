@@ -3,28 +3,28 @@
  * (scheduled time) in the cluster. `client.cron` uses the same keys, so a schedule can move between the two APIs.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { ScheduleKeys, slotIn, slotText } from '#common/recipes/schedule-keys.js';
-import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
-import { cmp, get } from '../../api/txn.js';
-import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
-import { wrongType } from '../../core/argument-types.js';
-import { usableOptions } from '../../core/option-names.js';
-import { invalidArgument } from '../../core/quorate-error.js';
-import { runDetached } from '../supervision/callback-trace.js';
-import { reserveFrame } from '../supervision/nested-locks.js';
-import { commitWithRetries } from '../runtime/retry.js';
-import { hasLimit } from '../supervision/owned.js';
-import type { Logger } from '../../lib/logger.js';
-import { LATE_MS } from './calendar.js';
-import type { CronDeps } from './cron-deps.js';
-import { checkUnoccupied } from './ownership.js';
-import { perform } from './perform.js';
-import type { CronRun } from './run.js';
-import type { LocalOptions, Policy } from './spec.js';
-import { StartedJobs, type TaskContext } from './started-jobs.js';
-import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
-import { type ClaimArgs, claimDelayMs } from './claim.js';
-import { stopReason } from '../supervision/stopping.js';
+import { ScheduleKeys, slotIn, slotText } from '../../../common/recipes/schedule-keys.ts';
+import { lastFrom, runFrom } from '../../../common/recipes/schedule-records.ts';
+import { cmp, get } from '../../api/txn.ts';
+import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.ts';
+import { wrongType } from '../../core/argument-types.ts';
+import { usableOptions } from '../../core/option-names.ts';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import { runDetached } from '../supervision/callback-trace.ts';
+import { reserveFrame } from '../supervision/nested-locks.ts';
+import { commitWithRetries } from '../runtime/retry.ts';
+import { hasLimit } from '../supervision/owned.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { LATE_MS } from './calendar.ts';
+import type { CronDeps } from './cron-deps.ts';
+import { checkUnoccupied } from './ownership.ts';
+import { perform } from './perform.ts';
+import type { CronRun } from './run.ts';
+import type { LocalOptions, Policy } from './spec.ts';
+import { StartedJobs, type TaskContext } from './started-jobs.ts';
+import { SKEW_MS_MAX, TrustedTime } from './trusted-time.ts';
+import { type ClaimArgs, claimDelayMs } from './claim.ts';
+import { stopReason } from '../supervision/stopping.ts';
 
 /** The hooks that `node-cron` calls before and after each run. */
 export interface RunCoordinator {

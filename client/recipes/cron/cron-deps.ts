@@ -1,6 +1,6 @@
 /** The parts of the client that schedules depend on. */
-import type { Mutex } from '../locks/mutex.js';
-import type { WorkDeps } from '../workers/worker.js';
+import type { Mutex } from '../locks/mutex.ts';
+import type { WorkDeps } from '../workers/worker.ts';
 
 export interface CronDeps extends WorkDeps {
   /** Returns the mutex that a cron run holds while it executes. */

@@ -1,7 +1,7 @@
 /** Bridges the differences between node-cron's rules and those of crontab and Kubernetes CronJobs. */
-import { invalidArgument } from '../../core/quorate-error.js';
-import type { ParseRule } from './rule-parser.js';
-import { type Slots, slotsOf } from './slots.js';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import type { ParseRule } from './rule-parser.ts';
+import { type Slots, slotsOf } from './slots.ts';
 
 /** The fields of a rule. A rule with five fields omits the first. The values of a field repeat in each `period`. */
 const FIELDS = [

@@ -1,5 +1,5 @@
 /** Finds the calendar days that match a cron rule. Days are numbered from 0, which is 1 January 1970. */
-import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, type QuorateError } from '../../core/quorate-error.ts';
 
 export const DAY_MS = 86_400_000;
 

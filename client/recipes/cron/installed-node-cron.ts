@@ -2,7 +2,7 @@
  * Checks the application's own `node-cron`, whose tasks `clusterCron` coordinates. The main entry point must not import
  * this module, because bundlers would then require that optional package.
  */
-import { messageOf, propertyOf, QuorateError } from '../../core/quorate-error.js';
+import { messageOf, propertyOf, QuorateError } from '../../core/quorate-error.ts';
 
 const INSTALL = 'clusterCron needs node-cron 4.6 or later: npm install node-cron@4';
 

@@ -2,8 +2,8 @@
  * Finds the local times that match a cron rule, independent of any time zone. A local time is represented as the epoch
  * milliseconds of the same date and time in UTC.
  */
-import { invalidArgument } from '../../core/quorate-error.js';
-import { DAY_MS, Days, type Direction, type RuleFields } from './days.js';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import { DAY_MS, Days, type Direction, type RuleFields } from './days.ts';
 
 export const SECOND_MS = 1_000;
 

@@ -6,7 +6,7 @@
  * such as `0 24-2 * * *`, and accepts tabs, which their clients cannot parse.
  */
 import { parse } from 'node-cron-4.6';
-import type { RuleFields } from './days.js';
+import type { RuleFields } from './days.ts';
 
 /** Returns the expanded fields of a rule, or throws node-cron's error. */
 export const parseFields: (rule: string) => RuleFields = parse;

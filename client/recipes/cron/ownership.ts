@@ -1,10 +1,10 @@
 /** Distinguishes a cron schedule's own keys from application keys under the same `cron/NAME/` prefix. */
-import { exactSlot, type ScheduleKeys, slotOfKey } from '#common/recipes/schedule-keys.js';
-import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
-import { invalidArgument } from '../../core/quorate-error.js';
-import type { KeyRange } from '../../wire/key-range.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { storedSpecFrom } from './spec.js';
+import { exactSlot, type ScheduleKeys, slotOfKey } from '../../../common/recipes/schedule-keys.ts';
+import { lastFrom, runFrom } from '../../../common/recipes/schedule-records.ts';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import type { KeyRange } from '../../wire/key-range.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { storedSpecFrom } from './spec.ts';
 
 /** Range deletes per transaction, well below the server's default limit of 128 operations. */
 export const DELETES_MAX = 32;

@@ -1,7 +1,7 @@
 /** Decides the next step for a schedule. The decision is pure, so instances with the same state and time agree. */
-import type { Attempt, Retry } from './schedule-state.js';
-import type { Calendar } from './calendar.js';
-import type { Spec } from './spec.js';
+import type { Attempt, Retry } from './schedule-state.ts';
+import type { Calendar } from './calendar.ts';
+import type { Spec } from './spec.ts';
 
 export type Step =
   /** Do nothing before `until`. Infinity means waiting until the schedule's keys change. */

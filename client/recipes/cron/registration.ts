@@ -1,17 +1,17 @@
 /** Stores the timing and options of a schedule in the cluster. All instances follow the stored version. */
-import { type ScheduleKeys, slotIn, slotText } from '#common/recipes/schedule-keys.js';
-import { lastFrom, lastText } from '#common/recipes/schedule-records.js';
-import { cmp, get, put } from '../../api/txn.js';
-import { revision } from '../../core/ids.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import { commitWithRetries } from '../runtime/retry.js';
-import type { CronDeps } from './cron-deps.js';
-import { checkUnoccupied } from './ownership.js';
-import { commonSlots, slotsInForce } from './rule-change.js';
-import type { ParseRule } from './rule-parser.js';
-import type { Slots } from './slots.js';
-import { type Spec, specFrom, specText, type StoredSpec, storedSpecFrom } from './spec.js';
-import { isSameTiming, timingSlots } from './timing.js';
+import { type ScheduleKeys, slotIn, slotText } from '../../../common/recipes/schedule-keys.ts';
+import { lastFrom, lastText } from '../../../common/recipes/schedule-records.ts';
+import { cmp, get, put } from '../../api/txn.ts';
+import { revision } from '../../core/ids.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import { commitWithRetries } from '../runtime/retry.ts';
+import type { CronDeps } from './cron-deps.ts';
+import { checkUnoccupied } from './ownership.ts';
+import { commonSlots, slotsInForce } from './rule-change.ts';
+import type { ParseRule } from './rule-parser.ts';
+import type { Slots } from './slots.ts';
+import { type Spec, specFrom, specText, type StoredSpec, storedSpecFrom } from './spec.ts';
+import { isSameTiming, timingSlots } from './timing.ts';
 
 /** The `modRevision` of a key that does not exist. */
 const NEVER = revision(0);

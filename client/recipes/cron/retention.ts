@@ -1,5 +1,5 @@
 /** Selects the run records that a schedule's history no longer keeps. */
-import type { RunRecord } from '#common/recipes/schedule-records.js';
+import type { RunRecord } from '../../../common/recipes/schedule-records.ts';
 
 /** A record of the history. `run` is undefined if the record is unreadable. */
 export interface HistoryEntry {

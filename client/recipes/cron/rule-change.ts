@@ -1,6 +1,6 @@
 /** Preserves, across a change of the cron rule, the pending runs whose times match both the old and the new rule. */
-import type { Slots } from './slots.js';
-import { MISSED_MAX, type StoredSpec } from './spec.js';
+import type { Slots } from './slots.ts';
+import { MISSED_MAX, type StoredSpec } from './spec.ts';
 
 /** Bounds the search for scheduled times that two cron rules share: during a long downtime there may be none. */
 const SEARCH_STEPS_MAX = 2_000;

@@ -1,6 +1,6 @@
 /** Parses cron rules with the parser of `node-cron`, which is loaded on first use. */
-import { invalidArgument, messageOf } from '../../core/quorate-error.js';
-import type { RuleFields } from './days.js';
+import { invalidArgument, messageOf } from '../../core/quorate-error.ts';
+import type { RuleFields } from './days.ts';
 
 /** Parses a cron rule. Throws INVALID_ARGUMENT with node-cron's message if the rule is invalid. */
 export type ParseRule = (rule: string) => RuleFields;
@@ -13,7 +13,7 @@ const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', '
 let loaded: { readonly parseFields: ParseRule } | undefined;
 
 export async function loadParser(): Promise<ParseRule> {
-  loaded ??= await import('./node-cron-parser.js');
+  loaded ??= await import('./node-cron-parser.ts');
   const { parseFields } = loaded;
   return (rule) => {
     try {

@@ -1,16 +1,16 @@
 /** Acquires the lock that a cron run needs, waiting for the previous run as the `overlap` option requires. */
-import { keysAfter, type ScheduleKeys, slotOfKey, slotText } from '#common/recipes/schedule-keys.js';
-import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
-import { get } from '../../api/txn.js';
-import { withLinkedSignal } from '../../calls/waiting.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import { NAME_LENGTH_MAX } from '../locks/acquire.js';
-import type { Grant } from '../locks/grant.js';
-import type { LeaseUse } from '../runtime/lease-pool.js';
-import { commitWithRetries, withRetries } from '../runtime/retry.js';
-import { untilRange } from '../runtime/range-mirror.js';
-import type { CronDeps } from './cron-deps.js';
-import type { Spec } from './spec.js';
+import { keysAfter, type ScheduleKeys, slotOfKey, slotText } from '../../../common/recipes/schedule-keys.ts';
+import { lastFrom, runFrom } from '../../../common/recipes/schedule-records.ts';
+import { get } from '../../api/txn.ts';
+import { withLinkedSignal } from '../../calls/waiting.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import { NAME_LENGTH_MAX } from '../locks/acquire.ts';
+import type { Grant } from '../locks/grant.ts';
+import type { LeaseUse } from '../runtime/lease-pool.ts';
+import { commitWithRetries, withRetries } from '../runtime/retry.ts';
+import { untilRange } from '../runtime/range-mirror.ts';
+import type { CronDeps } from './cron-deps.ts';
+import type { Spec } from './spec.ts';
 
 export interface RunLockArgs {
   readonly deps: CronDeps;

@@ -1,10 +1,10 @@
-import { whenHeld } from '../../api/when-held.js';
-import type { Caller, CallOptions } from '../../calls/caller.js';
-import type { Grant, GrantState } from '../locks/grant.js';
-import { defineHolder, holderOf } from '../../core/holder.js';
-import { printAsJson } from '../../lib/printing.js';
-import type { Guard } from '../../wire/txn-wire.js';
-import type { Attempt } from './schedule-state.js';
+import { whenHeld } from '../../api/when-held.ts';
+import type { Caller, CallOptions } from '../../calls/caller.ts';
+import type { Grant, GrantState } from '../locks/grant.ts';
+import { defineHolder, holderOf } from '../../core/holder.ts';
+import { printAsJson } from '../../lib/printing.ts';
+import type { Guard } from '../../wire/txn-wire.ts';
+import type { Attempt } from './schedule-state.ts';
 
 /** The argument of a cron job: its scheduled time and the lock that it runs under. Pass it to {@link Txn.require}. */
 export class CronRun {

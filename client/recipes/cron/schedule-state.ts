@@ -1,10 +1,10 @@
 /** Derives the state of a schedule from its keys, without I/O. A slot is one scheduled time, in epoch milliseconds. */
-import { type ScheduleKeys, slotIn, slotOfKey } from '#common/recipes/schedule-keys.js';
-import { type Last, lastFrom, runFrom, type RunRecord } from '#common/recipes/schedule-records.js';
-import type { Revision } from '../../core/ids.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { type StoredSpec, storedSpecFrom } from './spec.js';
-import { backoffDelayMs } from '../../core/backoff.js';
+import { type ScheduleKeys, slotIn, slotOfKey } from '../../../common/recipes/schedule-keys.ts';
+import { type Last, lastFrom, runFrom, type RunRecord } from '../../../common/recipes/schedule-records.ts';
+import type { Revision } from '../../core/ids.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { type StoredSpec, storedSpecFrom } from './spec.ts';
+import { backoffDelayMs } from '../../core/backoff.ts';
 
 /** One attempt to run a slot (a scheduled time). `attempt` counts from 1. */
 export interface Attempt {

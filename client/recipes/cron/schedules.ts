@@ -7,29 +7,29 @@ import {
   ScheduleKeys,
   scheduleOf,
   slotText,
-} from '#common/recipes/schedule-keys.js';
-import { lastFrom, type RunState } from '#common/recipes/schedule-records.js';
-import { cmp, del, get, put } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
-import { checkObject } from '../../core/argument-types.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { invalid } from '../../core/numbers.js';
-import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { chunksOf } from '../../lib/chunks.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { RangeResult } from '../../wire/kv-responses.js';
-import { readScheduleState, newestRuns } from './schedule-state.js';
-import { ClusterCron } from './cluster-cron.js';
-import type { CronDeps } from './cron-deps.js';
-import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
-import { loadParser } from './rule-parser.js';
-import type { CronJob } from './run.js';
-import { Schedule } from './schedule.js';
-import { CRON_OPTIONS, type CronOptions, type IntervalCronOptions, localOptionsFrom, policyFrom } from './spec.js';
-import { newTiming, type Timing } from './timing.js';
-import { checkTimezone, checkUnambiguous } from './zone.js';
+} from '../../../common/recipes/schedule-keys.ts';
+import { lastFrom, type RunState } from '../../../common/recipes/schedule-records.ts';
+import { cmp, del, get, put } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.ts';
+import { checkObject } from '../../core/argument-types.ts';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.ts';
+import { describeTimeouts } from '../../calls/timeout-errors.ts';
+import { invalid } from '../../core/numbers.ts';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import { chunksOf } from '../../lib/chunks.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { RangeResult } from '../../wire/kv-responses.ts';
+import { readScheduleState, newestRuns } from './schedule-state.ts';
+import { ClusterCron } from './cluster-cron.ts';
+import type { CronDeps } from './cron-deps.ts';
+import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.ts';
+import { loadParser } from './rule-parser.ts';
+import type { CronJob } from './run.ts';
+import { Schedule } from './schedule.ts';
+import { CRON_OPTIONS, type CronOptions, type IntervalCronOptions, localOptionsFrom, policyFrom } from './spec.ts';
+import { newTiming, type Timing } from './timing.ts';
+import { checkTimezone, checkUnambiguous } from './zone.ts';
 
 /** One entry in the history of a schedule. */
 export interface PastRun {

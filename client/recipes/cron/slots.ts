@@ -6,9 +6,9 @@
  * - A rule with fixed hours is due exactly once per matching local time: at the first occurrence of a repeated time,
  *   and directly after the jump for a skipped time.
  */
-import type { Direction, RuleFields } from './days.js';
-import { LocalTimes, SECOND_MS } from './local-times.js';
-import { checkTimezone, WINDOW_MS, type Zone, zoneOf } from './zone.js';
+import type { Direction, RuleFields } from './days.ts';
+import { LocalTimes, SECOND_MS } from './local-times.ts';
+import { checkTimezone, WINDOW_MS, type Zone, zoneOf } from './zone.ts';
 
 /** The scheduled times of a rule or an interval, as epoch milliseconds, through the year 9999. */
 export interface Slots {

@@ -1,18 +1,18 @@
 /** Validates the options of a schedule and fills in their defaults. */
-import type { ProgressOptions } from '../../api/progress.js';
-import { parseJsonObject } from '#common/recipes/fields.js';
-import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
-import type { SpecTiming } from '#common/recipes/schedule-records.js';
-import { TTL_MS_MAX } from '../../calls/expiring-writes.js';
-import { checkTtl } from '../../core/durations.js';
-import { checkInteger } from '../../core/numbers.js';
-import type { NamesOf } from '../../core/option-names.js';
-import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
-import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
-import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
-import type { Limits } from '../supervision/owned.js';
-import { DAY_MS } from './days.js';
-import { type IntervalTiming, type RuleTiming, type Timing, TIMING_OPTIONS, timingIn } from './timing.js';
+import type { ProgressOptions } from '../../api/progress.ts';
+import { parseJsonObject } from '../../../common/recipes/fields.ts';
+import { slotIn, slotText } from '../../../common/recipes/schedule-keys.ts';
+import type { SpecTiming } from '../../../common/recipes/schedule-records.ts';
+import { TTL_MS_MAX } from '../../calls/expiring-writes.ts';
+import { checkTtl } from '../../core/durations.ts';
+import { checkInteger } from '../../core/numbers.ts';
+import type { NamesOf } from '../../core/option-names.ts';
+import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.ts';
+import { outageGraceOf, type OutageOptions } from '../../core/outage-options.ts';
+import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.ts';
+import type { Limits } from '../supervision/owned.ts';
+import { DAY_MS } from './days.ts';
+import { type IntervalTiming, type RuleTiming, type Timing, TIMING_OPTIONS, timingIn } from './timing.ts';
 
 /** Options of `client.cron` with a cron rule. An invalid option is rejected with INVALID_ARGUMENT. */
 export interface CronOptions extends Omit<RuleTiming, 'every'>, OutageOptions, ProgressOptions {

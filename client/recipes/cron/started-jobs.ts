@@ -2,7 +2,7 @@
  * Tracks the outcome of the jobs that `node-cron` runs. `node-cron` reports when a job ends, but not whether it threw.
  * The error appears only in the job's context, and in a logger call that does not identify the job.
  */
-import type { CronRun } from './run.js';
+import type { CronRun } from './run.ts';
 
 /** The fields that Quorate uses of the context that `node-cron` passes to a job. */
 export interface TaskContext {

@@ -1,12 +1,12 @@
 /** The due times of `client.cron` and of a queue's schedules: those of a cron rule, or the multiples of an interval. */
-import { checkInteger, invalid } from '../../core/numbers.js';
-import type { NamesOf } from '../../core/option-names.js';
-import { invalidArgument } from '../../core/quorate-error.js';
-import { checkOneDayField, checkSteps, portableRule, ruleSlots } from './crontab.js';
-import { DAY_MS } from './days.js';
-import type { ParseRule } from './rule-parser.js';
-import type { Slots } from './slots.js';
-import { checkTimezone, checkUnambiguous } from './zone.js';
+import { checkInteger, invalid } from '../../core/numbers.ts';
+import type { NamesOf } from '../../core/option-names.ts';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import { checkOneDayField, checkSteps, portableRule, ruleSlots } from './crontab.ts';
+import { DAY_MS } from './days.ts';
+import type { ParseRule } from './rule-parser.ts';
+import type { Slots } from './slots.ts';
+import { checkTimezone, checkUnambiguous } from './zone.ts';
 
 /** A schedule that follows a cron rule. */
 export interface RuleTiming {

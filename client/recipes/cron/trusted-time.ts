@@ -2,7 +2,7 @@
  * The clock for scheduling: the earlier of the local wall clock and a member's. Otherwise a machine whose clock is a
  * day ahead would claim tomorrow's runs today, and they would not run tomorrow.
  */
-import type { CronDeps } from './cron-deps.js';
+import type { CronDeps } from './cron-deps.ts';
 
 /** A larger clock skew to the member logs a warning. It is also the longest wait of `clusterCron` for a due time. */
 export const SKEW_MS_MAX = 300_000;

@@ -1,9 +1,9 @@
 /** Converts between instants and the local times of a time zone. See local-times.ts for their representation. */
-import { assert } from '#common/assert.js';
-import { invalid } from '../../core/numbers.js';
-import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
-import { DAY_MS } from './days.js';
-import { SECOND_MS } from './local-times.js';
+import { assert } from '../../../common/assert.ts';
+import { invalid } from '../../core/numbers.ts';
+import { invalidArgument, type QuorateError } from '../../core/quorate-error.ts';
+import { DAY_MS } from './days.ts';
+import { SECOND_MS } from './local-times.ts';
 
 /**
  * A time span with at most one change of UTC offset: since 1970, no zone has changed twice within six days. It also

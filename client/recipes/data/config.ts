@@ -3,20 +3,20 @@
  * value in the key's history, and then in a copy that running instances maintain, because history gets compacted.
  * The instances delete the copy when its key is gone, because the value may be a secret.
  */
-import type { StandardSchema } from '../../api/standard-schema.js';
-import { cmp, del, put } from '../../api/txn.js';
-import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
-import type { WatchBatch } from '../../api/watch.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { type Revision, revision } from '../../core/ids.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, type QuorateError } from '../../core/quorate-error.js';
-import { RangeMirror } from '../runtime/range-mirror.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { commitWithRetries, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
-import { bufferFrom } from '../../wire/bytes.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { LiveView } from './live-view.js';
+import type { StandardSchema } from '../../api/standard-schema.ts';
+import { cmp, del, put } from '../../api/txn.ts';
+import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.ts';
+import type { WatchBatch } from '../../api/watch.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { type Revision, revision } from '../../core/ids.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument, isQuorateError, type QuorateError } from '../../core/quorate-error.ts';
+import { RangeMirror } from '../runtime/range-mirror.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { commitWithRetries, isUnavailableOrBusy, withRetries } from '../runtime/retry.ts';
+import { bufferFrom } from '../../wire/bytes.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { LiveView } from './live-view.ts';
 
 /** Options of `client.config`. `timeout` (default: none) and `signal` apply to the first load. */
 export interface ConfigOptions<Value> extends CallOptions {

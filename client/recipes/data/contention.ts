@@ -2,8 +2,8 @@
  * The backoff that a client's transactions on one key share. Each transaction's own backoff does not lower the client's
  * request rate, because the next transaction uses the pause. With many clients, those attempts slow down every commit.
  */
-import { BACKOFF_CAP_MS } from '../../core/backoff.js';
-import type { Random } from '../../lib/random.js';
+import { BACKOFF_CAP_MS } from '../../core/backoff.ts';
+import type { Random } from '../../lib/random.ts';
 
 /** Commits whose durations differ by more than this have waited in a queue. Constant latency is only distance. */
 const QUEUE_DELAY_MS = 50;

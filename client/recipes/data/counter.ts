@@ -1,14 +1,14 @@
-import { closableIterator } from '../../api/closable-iterator.js';
-import { integerIn } from '../../api/decimal.js';
-import { READ_OPTIONS, type ReadOptions } from '../../api/kv.js';
-import type { AddOptions } from '../../api/txn.js';
-import type { Watch } from '../../api/watch.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { checkOptions } from '../../core/option-names.js';
-import type { PlainOptions } from '../../core/plain-options.js';
-import { RangeMirror } from '../runtime/range-mirror.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import type { AddResult } from '../../wire/txn-wire.js';
+import { closableIterator } from '../../api/closable-iterator.ts';
+import { integerIn } from '../../api/decimal.ts';
+import { READ_OPTIONS, type ReadOptions } from '../../api/kv.ts';
+import type { AddOptions } from '../../api/txn.ts';
+import type { Watch } from '../../api/watch.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { checkOptions } from '../../core/option-names.ts';
+import type { PlainOptions } from '../../core/plain-options.ts';
+import { RangeMirror } from '../runtime/range-mirror.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import type { AddResult } from '../../wire/txn-wire.ts';
 
 /**
  * An integer that all clients share. It starts at 0.

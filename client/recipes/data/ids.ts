@@ -1,11 +1,11 @@
-import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
-import { checkInteger } from '../../core/numbers.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
-import { withRetries } from '../runtime/retry.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import type { Reservations } from './reservations.js';
+import type { CallOptions } from '../../calls/caller.ts';
+import { timeLeft, type TimeLeft } from '../../calls/waiting.ts';
+import { checkInteger } from '../../core/numbers.ts';
+import { describeTimeouts } from '../../calls/timeout-errors.ts';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.ts';
+import { withRetries } from '../runtime/retry.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import type { Reservations } from './reservations.ts';
 
 /** Options of `client.ids`. */
 export interface IdsOptions {

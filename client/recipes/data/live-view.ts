@@ -1,14 +1,14 @@
 /** The lifecycle that mirrors and configurations share: one watch in the background, listeners, and a final error. */
-import type { Watch, WatchBatch } from '../../api/watch.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { withTimeout } from '../../calls/waiting.js';
-import { checkCapacity } from '../../core/capacity.js';
-import { invalid } from '../../core/numbers.js';
-import { type Revision, revision } from '../../core/ids.js';
-import { messageOf, QuorateError } from '../../core/quorate-error.js';
-import { reportCaught } from '../../lib/callback-observer.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import type { KeyRange } from '../../wire/key-range.js';
+import type { Watch, WatchBatch } from '../../api/watch.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { withTimeout } from '../../calls/waiting.ts';
+import { checkCapacity } from '../../core/capacity.ts';
+import { invalid } from '../../core/numbers.ts';
+import { type Revision, revision } from '../../core/ids.ts';
+import { messageOf, QuorateError } from '../../core/quorate-error.ts';
+import { reportCaught } from '../../lib/callback-observer.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import type { KeyRange } from '../../wire/key-range.ts';
 
 /** Local state that follows keys in the cluster. Reading it never waits, and it stays readable after it has ended. */
 export abstract class LiveView<Change> implements AsyncDisposable {

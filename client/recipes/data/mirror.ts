@@ -1,21 +1,21 @@
 import { isUtf8 } from 'node:buffer';
-import type { StandardSchema } from '../../api/standard-schema.js';
-import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
-import type { WatchBatch } from '../../api/watch.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, withLinkedSignal, withTimeout } from '../../calls/waiting.js';
-import { checkCapacity } from '../../core/capacity.js';
-import { describeWaits } from '../../calls/timeout-errors.js';
-import type { Revision } from '../../core/ids.js';
-import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { isDueThisMinute } from '../../lib/logger.js';
-import { bufferFrom } from '../../wire/bytes.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { WatchEvent } from '../../wire/watch-wire.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { LiveView } from './live-view.js';
+import type { StandardSchema } from '../../api/standard-schema.ts';
+import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.ts';
+import type { WatchBatch } from '../../api/watch.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { timeLeft, withLinkedSignal, withTimeout } from '../../calls/waiting.ts';
+import { checkCapacity } from '../../core/capacity.ts';
+import { describeWaits } from '../../calls/timeout-errors.ts';
+import type { Revision } from '../../core/ids.ts';
+import { checkInteger } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import { isDueThisMinute } from '../../lib/logger.ts';
+import { bufferFrom } from '../../wire/bytes.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { WatchEvent } from '../../wire/watch-wire.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { LiveView } from './live-view.ts';
 
 /** Options of `client.mirror`. `timeout` (default: none) and `signal` apply to the first load. */
 export interface MirrorOptions<Value> extends CallOptions {

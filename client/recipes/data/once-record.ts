@@ -1,7 +1,7 @@
 /** The stored record of `client.once`: the encoded result, or the reason why the result was refused. */
-import type { TypedValues } from '../../api/typed-values.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { bufferFrom } from '../../wire/bytes.js';
+import type { TypedValues } from '../../api/typed-values.ts';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import { bufferFrom } from '../../wire/bytes.ts';
 
 /** No JSON text starts like this, so a reader that only decodes the record fails too. */
 const REFUSAL_PREFIX = Buffer.from('\0quorate refused this result: ');

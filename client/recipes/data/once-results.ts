@@ -1,10 +1,10 @@
 /** Gives the result of `once` to a crowd of waiters as soon as it is stored. A client has one watch for each key. */
-import { ownCopy } from '#common/own-copy.js';
-import { withLinkedSignal } from '../../calls/waiting.js';
-import { KeyValue } from '../../wire/key-value.js';
-import type { WhileCrowded } from '../locks/crowded-wait.js';
-import { untilRange } from '../runtime/range-mirror.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
+import { ownCopy } from '../../../common/own-copy.ts';
+import { withLinkedSignal } from '../../calls/waiting.ts';
+import { KeyValue } from '../../wire/key-value.ts';
+import type { WhileCrowded } from '../locks/crowded-wait.ts';
+import { untilRange } from '../runtime/range-mirror.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
 
 interface SharedWatch {
   /** Aborts with the stored entry, or without one when the last waiter has left. */

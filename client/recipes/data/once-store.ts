@@ -1,11 +1,11 @@
 /** Stores the result of a `once` function whose lease an outage has ended after the function returned. */
-import { cmp, get, type Ownership, put } from '../../api/txn.js';
-import type { Revision } from '../../core/ids.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { Grant } from '../locks/grant.js';
-import { checkedByCluster, recordFinished } from '../supervision/finished-work.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { commitWithRetries, innerTimeoutMs, isTransient, withRetries } from '../runtime/retry.js';
+import { cmp, get, type Ownership, put } from '../../api/txn.ts';
+import type { Revision } from '../../core/ids.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { Grant } from '../locks/grant.ts';
+import { checkedByCluster, recordFinished } from '../supervision/finished-work.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { commitWithRetries, innerTimeoutMs, isTransient, withRetries } from '../runtime/retry.ts';
 
 interface FinishedRun {
   readonly key: string;

@@ -1,9 +1,9 @@
 /** Runs a function under a lock, and stores its result in a transaction that releases that lock. */
-import { assert } from '#common/assert.js';
-import { ownCopy } from '#common/own-copy.js';
-import type { ProgressOptions } from '../../api/progress.js';
-import type { StandardSchema } from '../../api/standard-schema.js';
-import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
+import { assert } from '../../../common/assert.ts';
+import { ownCopy } from '../../../common/own-copy.ts';
+import type { ProgressOptions } from '../../api/progress.ts';
+import type { StandardSchema } from '../../api/standard-schema.ts';
+import { cmp, get, type Op, put, ttlOf } from '../../api/txn.ts';
 import {
   anyValue,
   checkSchema,
@@ -12,32 +12,32 @@ import {
   orUndefined,
   plainJson,
   TypedValues,
-} from '../../api/typed-values.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { type TimeLeft, timeLeft, waitAtMost } from '../../calls/waiting.js';
-import { checkMethod } from '../../core/argument-types.js';
-import { checkTtl } from '../../core/durations.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
-import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import type { Admission, Leave } from '../runtime/admission.js';
-import type { AcquireHooks, AcquireOptions } from '../locks/acquire.js';
-import type { Grant } from '../locks/grant.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
-import { enclosingTasks } from '../supervision/running-tasks.js';
-import { isLoss } from '../runtime/under-lease.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { throwWithTimeoutReason } from '../locks/timeout-reason.js';
-import type { Mutex } from '../locks/mutex.js';
-import { type RunDeps, runUnder } from '../locks/run-under.js';
-import { OnceRecord } from './once-record.js';
-import type { OnceResults } from './once-results.js';
-import { storeThroughOutage } from './once-store.js';
-import { POLICIES } from '../../core/callback-fate.js';
-import { ownedGrant } from '../locks/grant-ownership.js';
-import type { Owned, SupervisorDeps } from '../supervision/owned.js';
-import { supervise } from '../supervision/supervise.js';
+} from '../../api/typed-values.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { type TimeLeft, timeLeft, waitAtMost } from '../../calls/waiting.ts';
+import { checkMethod } from '../../core/argument-types.ts';
+import { checkTtl } from '../../core/durations.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { outageGraceOf, type OutageOptions } from '../../core/outage-options.ts';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import type { Admission, Leave } from '../runtime/admission.ts';
+import type { AcquireHooks, AcquireOptions } from '../locks/acquire.ts';
+import type { Grant } from '../locks/grant.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.ts';
+import { enclosingTasks } from '../supervision/running-tasks.ts';
+import { isLoss } from '../runtime/under-lease.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { throwWithTimeoutReason } from '../locks/timeout-reason.ts';
+import type { Mutex } from '../locks/mutex.ts';
+import { type RunDeps, runUnder } from '../locks/run-under.ts';
+import { OnceRecord } from './once-record.ts';
+import type { OnceResults } from './once-results.ts';
+import { storeThroughOutage } from './once-store.ts';
+import { POLICIES } from '../../core/callback-fate.ts';
+import { ownedGrant } from '../locks/grant-ownership.ts';
+import type { Owned, SupervisorDeps } from '../supervision/owned.ts';
+import { supervise } from '../supervision/supervise.ts';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
 export interface OnceOptions<Result, Output = Result> extends CallOptions, OutageOptions, ProgressOptions {

@@ -3,18 +3,18 @@
  * later. A client reserves a chunk of permits with one addition, and owns the part of it that is below the limit. It
  * hands out a permit only while it is certain that the quorum clock is inside that permit's window.
  */
-import type { CallOptions } from '../../calls/caller.js';
-import { pause, timeLeft, type TimeLeft } from '../../calls/waiting.js';
-import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { TTL_MS_MIN } from '../../core/durations.js';
-import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import { fetchTime, knownTime } from '../runtime/known-time.js';
-import { isTransient, withRetries } from '../runtime/retry.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import type { Reservations } from './reservations.js';
+import type { CallOptions } from '../../calls/caller.ts';
+import { pause, timeLeft, type TimeLeft } from '../../calls/waiting.ts';
+import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.ts';
+import { describeTimeouts } from '../../calls/timeout-errors.ts';
+import { TTL_MS_MIN } from '../../core/durations.ts';
+import { checkInteger } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import { fetchTime, knownTime } from '../runtime/known-time.ts';
+import { isTransient, withRetries } from '../runtime/retry.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import type { Reservations } from './reservations.ts';
 
 /** Options of `client.rateLimiter`. All clients of a name must use the same ones. */
 export interface RateLimiterOptions {

@@ -1,7 +1,7 @@
 /** The IDs and permits that a client has reserved in the cluster and hands out locally. */
-import { KeyedQueue } from '../../calls/keyed-queue.js';
-import { BoundedMap } from '../../lib/bounded-map.js';
-import type { Clock } from '../../lib/clock.js';
+import { KeyedQueue } from '../../calls/keyed-queue.ts';
+import { BoundedMap } from '../../lib/bounded-map.ts';
+import type { Clock } from '../../lib/clock.ts';
 
 /** The names for which a client keeps a reservation. Dropping one wastes its rest, which is safe. */
 const NAMES_MAX = 10_000;

@@ -1,20 +1,20 @@
 /** Optimistic transactions: reads come from one revision, and the commit checks that none of the read keys changed. */
-import { changing } from '../../api/kv.js';
-import { checkBytes, checkKey } from '../../api/requests.js';
-import { cmp, del, Op, put, type PutOptions, type Ownership } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { type TimeLeft, withTimeout } from '../../calls/waiting.js';
-import { type Revision, revision } from '../../core/ids.js';
-import { deadlineAfter, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { runCallback } from '../../calls/timeout-errors.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { type Bytes, bufferFrom } from '../../wire/bytes.js';
-import { KeyValue } from '../../wire/key-value.js';
-import type { RangeResult } from '../../wire/kv-responses.js';
-import type { Conflict } from './contention.js';
-import { Turns } from './turns.js';
+import { changing } from '../../api/kv.ts';
+import { checkBytes, checkKey } from '../../api/requests.ts';
+import { cmp, del, Op, put, type PutOptions, type Ownership } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { type TimeLeft, withTimeout } from '../../calls/waiting.ts';
+import { type Revision, revision } from '../../core/ids.ts';
+import { deadlineAfter, invalid } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import { runCallback } from '../../calls/timeout-errors.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { type Bytes, bufferFrom } from '../../wire/bytes.ts';
+import { KeyValue } from '../../wire/key-value.ts';
+import type { RangeResult } from '../../wire/kv-responses.ts';
+import type { Conflict } from './contention.ts';
+import { Turns } from './turns.ts';
 
 /** The most keys that one attempt may read, and write. No member accepts more, and `--max-txn-ops` is usually lower. */
 const KEYS_MAX = 65_536;

@@ -1,8 +1,8 @@
 /** Schedules the retries of one transaction: after a conflict, it takes turns with the client's other updates of the key. */
-import { changing } from '../../api/kv.js';
-import { pause, pauseAfterConflict, type TimeLeft } from '../../calls/waiting.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { type Conflict, Contention } from './contention.js';
+import { changing } from '../../api/kv.ts';
+import { pause, pauseAfterConflict, type TimeLeft } from '../../calls/waiting.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { type Conflict, Contention } from './contention.ts';
 
 /** A turn covers retries for this long, so that the client's other transactions share the first backoffs. */
 const RETRIES_IN_TURN_MS = 100;

@@ -1,49 +1,49 @@
-import { closableIterator } from '../../api/closable-iterator.js';
-import type { ProgressOptions } from '../../api/progress.js';
-import type { CallOptions } from '../../calls/caller.js';
-import type { ObserveStream } from '../../calls/stream/observe-stream.js';
-import { retryLoop } from '../../calls/retry-loop.js';
-import { timeLeft } from '../../calls/waiting.js';
-import { checkCapacity } from '../../core/capacity.js';
-import { describeTimeouts, describeWaits } from '../../calls/timeout-errors.js';
-import { isLockLost } from '../../core/lock-loss.js';
-import { invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import type { PlainOptions } from '../../core/plain-options.js';
-import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
+import { closableIterator } from '../../api/closable-iterator.ts';
+import type { ProgressOptions } from '../../api/progress.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import type { ObserveStream } from '../../calls/stream/observe-stream.ts';
+import { retryLoop } from '../../calls/retry-loop.ts';
+import { timeLeft } from '../../calls/waiting.ts';
+import { checkCapacity } from '../../core/capacity.ts';
+import { describeTimeouts, describeWaits } from '../../calls/timeout-errors.ts';
+import { isLockLost } from '../../core/lock-loss.ts';
+import { invalid } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import type { PlainOptions } from '../../core/plain-options.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.ts';
 import {
   afterCallback,
   afterResignation,
   type EndedTerm,
   type TermDecision,
   type TermEffect,
-} from '../../core/term-fate.js';
-import { printedBytes, withJson } from '../../lib/printing.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { trackNested } from '../supervision/nested-locks.js';
-import { reportLateError } from '../supervision/late-errors.js';
-import type { Bytes } from '../../wire/bytes.js';
-import type { Holder, Observed } from '../../wire/observe-wire.js';
+} from '../../core/term-fate.ts';
+import { printedBytes, withJson } from '../../lib/printing.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { trackNested } from '../supervision/nested-locks.ts';
+import { reportLateError } from '../supervision/late-errors.ts';
+import type { Bytes } from '../../wire/bytes.ts';
+import type { Holder, Observed } from '../../wire/observe-wire.ts';
 import {
   ACQUIRE_OPTIONS,
   acquireGrant,
   type AcquireOptions,
   type GrantDeps,
   type GrantSpec,
-} from '../locks/acquire.js';
-import type { Grant } from '../locks/grant.js';
-import { checkFunction } from '../runtime/arguments.js';
-import { withUnknownOutcome } from '../supervision/outcome.js';
-import { runDetached } from '../supervision/callback-trace.js';
-import { restartPolicy } from './lead-restart.js';
-import { startWhenHeld } from '../locks/run-under.js';
-import { Term, valueFrom } from './term.js';
-import { TermReport } from './term-report.js';
-import { POLICIES } from '../../core/callback-fate.js';
-import { peekAborted } from '../../lib/seen-aborts.js';
-import type { Owned } from '../supervision/owned.js';
-import { OVERRUN_MS, type StartedEnd, supervise } from '../supervision/supervise.js';
-import { ownedGrant } from '../locks/grant-ownership.js';
+} from '../locks/acquire.ts';
+import type { Grant } from '../locks/grant.ts';
+import { checkFunction } from '../runtime/arguments.ts';
+import { withUnknownOutcome } from '../supervision/outcome.ts';
+import { runDetached } from '../supervision/callback-trace.ts';
+import { restartPolicy } from './lead-restart.ts';
+import { startWhenHeld } from '../locks/run-under.ts';
+import { Term, valueFrom } from './term.ts';
+import { TermReport } from './term-report.ts';
+import { POLICIES } from '../../core/callback-fate.ts';
+import { peekAborted } from '../../lib/seen-aborts.ts';
+import type { Owned } from '../supervision/owned.ts';
+import { OVERRUN_MS, type StartedEnd, supervise } from '../supervision/supervise.ts';
+import { ownedGrant } from '../locks/grant-ownership.ts';
 
 /** Options of {@link Election.campaign}. */
 export interface CampaignOptions extends AcquireOptions {

@@ -1,10 +1,10 @@
 /** The option `restart` of `election.lead`. */
-import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
-import { messageOf } from '../../core/quorate-error.js';
-import { reportCaught } from '../../lib/callback-observer.js';
-import { RestartBackoff } from '../supervision/restart-backoff.js';
-import { isAlarm } from '../workers/worker.js';
-import type { GrantDeps } from '../locks/acquire.js';
+import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.ts';
+import { messageOf } from '../../core/quorate-error.ts';
+import { reportCaught } from '../../lib/callback-observer.ts';
+import { RestartBackoff } from '../supervision/restart-backoff.ts';
+import { isAlarm } from '../workers/worker.ts';
+import type { GrantDeps } from '../locks/acquire.ts';
 
 interface Failure {
   readonly error: unknown;

@@ -1,9 +1,9 @@
-import { nextSerial } from '../../core/error-origin.js';
-import type { Timer } from '../../lib/clock.js';
-import { carriedCauses } from '../supervision/error-causes.js';
-import type { CallbackReport } from '../reports/work-reports.js';
-import type { Grant } from '../locks/grant.js';
-import type { SupervisorDeps } from '../supervision/owned.js';
+import { nextSerial } from '../../core/error-origin.ts';
+import type { Timer } from '../../lib/clock.ts';
+import { carriedCauses } from '../supervision/error-causes.ts';
+import type { CallbackReport } from '../reports/work-reports.ts';
+import type { Grant } from '../locks/grant.ts';
+import type { SupervisorDeps } from '../supervision/owned.ts';
 
 /** Reports to the cluster how the callback of one term has ended. Only the first call counts. */
 export class TermReport {

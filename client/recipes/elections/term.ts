@@ -1,20 +1,20 @@
-import { ownCopy } from '#common/own-copy.js';
-import type { Op } from '../../api/txn.js';
-import { whenHeld } from '../../api/when-held.js';
-import type { Caller, CallOptions } from '../../calls/caller.js';
-import { defineHolder, holderOf } from '../../core/holder.js';
-import { stillHeld } from '../../core/lock-loss.js';
-import { CALL_OPTIONS, usableOptions } from '../../core/option-names.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import { printAsJson } from '../../lib/printing.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { checkBytesOfAnyRealm } from '../../api/requests.js';
-import { type Bytes, bufferFrom } from '../../wire/bytes.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { Guard } from '../../wire/txn-wire.js';
-import { traceFailure } from '../supervision/callback-trace.js';
-import type { Grant, GrantState } from '../locks/grant.js';
-import type { TermReport } from './term-report.js';
+import { ownCopy } from '../../../common/own-copy.ts';
+import type { Op } from '../../api/txn.ts';
+import { whenHeld } from '../../api/when-held.ts';
+import type { Caller, CallOptions } from '../../calls/caller.ts';
+import { defineHolder, holderOf } from '../../core/holder.ts';
+import { stillHeld } from '../../core/lock-loss.ts';
+import { CALL_OPTIONS, usableOptions } from '../../core/option-names.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import { printAsJson } from '../../lib/printing.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { checkBytesOfAnyRealm } from '../../api/requests.ts';
+import { type Bytes, bufferFrom } from '../../wire/bytes.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { Guard } from '../../wire/txn-wire.ts';
+import { traceFailure } from '../supervision/callback-trace.ts';
+import type { Grant, GrantState } from '../locks/grant.ts';
+import type { TermReport } from './term-report.ts';
 
 const RESIGN_OPTIONS = { to: true, ...CALL_OPTIONS } as const;
 

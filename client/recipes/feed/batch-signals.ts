@@ -1,5 +1,5 @@
-import { stillHeld } from '../../core/lock-loss.js';
-import { onAbort } from '../../lib/on-abort.js';
+import { stillHeld } from '../../core/lock-loss.ts';
+import { onAbort } from '../../lib/on-abort.ts';
 
 /** The signals of a consumer's batches, until one of them fails. The retry gets new signals. */
 export class BatchSignals {

@@ -1,8 +1,8 @@
 /** Splits the batches of a watch, so that the operations for each part fit into one transaction. */
-import type { WatchBatch } from '../../api/watch.js';
-import type { Revision } from '../../core/ids.js';
-import type { ErrorCode } from '../../core/error-code.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { WatchBatch } from '../../api/watch.ts';
+import type { Revision } from '../../core/ids.ts';
+import type { ErrorCode } from '../../core/error-code.ts';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.ts';
 
 type EventBatch = Extract<WatchBatch, { kind: 'events' }>;
 

@@ -1,7 +1,7 @@
 /** Detects that a cluster on restored volumes has lost a consumer's last write of its cursor, and so perhaps events. */
-import { revision } from '../../core/ids.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { Worker } from '../workers/worker.js';
+import { revision } from '../../core/ids.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { Worker } from '../workers/worker.ts';
 
 interface CursorWrite {
   readonly text: string;

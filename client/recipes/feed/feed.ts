@@ -1,19 +1,19 @@
 /** A watch with a durable cursor. The key `feed/NAME/cursor` also holds back the members' automatic compaction. */
-import { type CursorRecord, cursorKey, decodeCursor, encodeCursor, isCursor } from '#common/recipes/feed.js';
-import { traceWork } from '../../api/tracing.js';
-import { cmp, get, type Op, type Ownership, put, type Txn } from '../../api/txn.js';
-import type { Watch, WatchBatch } from '../../api/watch.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
-import { revision } from '../../core/ids.js';
-import { checkInteger, invalid } from '../../core/numbers.js';
-import { checkOptions } from '../../core/option-names.js';
-import { assertNotLost } from '../../core/outage-options.js';
-import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
-import type { Grant } from '../locks/grant.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { reportLateError } from '../supervision/late-errors.js';
-import type { Mutex } from '../locks/mutex.js';
+import { type CursorRecord, cursorKey, decodeCursor, encodeCursor, isCursor } from '../../../common/recipes/feed.ts';
+import { traceWork } from '../../api/tracing.ts';
+import { cmp, get, type Op, type Ownership, put, type Txn } from '../../api/txn.ts';
+import type { Watch, WatchBatch } from '../../api/watch.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.ts';
+import { revision } from '../../core/ids.ts';
+import { checkInteger, invalid } from '../../core/numbers.ts';
+import { checkOptions } from '../../core/option-names.ts';
+import { assertNotLost } from '../../core/outage-options.ts';
+import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.ts';
+import type { Grant } from '../locks/grant.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { reportLateError } from '../supervision/late-errors.ts';
+import type { Mutex } from '../locks/mutex.ts';
 import {
   checkName,
   lost,
@@ -22,21 +22,21 @@ import {
   type Worker,
   type WorkerOptions,
   type WorkDeps,
-} from '../workers/worker.js';
-import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
-import { CursorCheck } from './cursor-check.js';
-import { checkedByCluster, recordFinished } from '../supervision/finished-work.js';
-import { withUnknownOutcome } from '../supervision/outcome.js';
-import { commitWithRetries, isTransient } from '../runtime/retry.js';
-import type { Traced } from '../supervision/callback-trace.js';
-import { POLICIES } from '../../core/callback-fate.js';
-import { reportCaught } from '../../lib/callback-observer.js';
-import { ownedGrant } from '../locks/grant-ownership.js';
-import { RestartBackoff } from '../supervision/restart-backoff.js';
-import type { Limits, Owned } from '../supervision/owned.js';
-import type { Task } from '../supervision/running-tasks.js';
-import { type StartedEnd, supervise, superviseWhenFree } from '../supervision/supervise.js';
-import { BatchSignals } from './batch-signals.js';
+} from '../workers/worker.ts';
+import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.ts';
+import { CursorCheck } from './cursor-check.ts';
+import { checkedByCluster, recordFinished } from '../supervision/finished-work.ts';
+import { withUnknownOutcome } from '../supervision/outcome.ts';
+import { commitWithRetries, isTransient } from '../runtime/retry.ts';
+import type { Traced } from '../supervision/callback-trace.ts';
+import { POLICIES } from '../../core/callback-fate.ts';
+import { reportCaught } from '../../lib/callback-observer.ts';
+import { ownedGrant } from '../locks/grant-ownership.ts';
+import { RestartBackoff } from '../supervision/restart-backoff.ts';
+import type { Limits, Owned } from '../supervision/owned.ts';
+import type { Task } from '../supervision/running-tasks.ts';
+import { type StartedEnd, supervise, superviseWhenFree } from '../supervision/supervise.ts';
+import { BatchSignals } from './batch-signals.ts';
 
 /** Options of `client.feed`. */
 export interface FeedOptions {

@@ -3,52 +3,52 @@
  * idempotent. After a failed acquire, the client releases the request. If the release fails too, the client stops using
  * that lease for new requests, so that the lease ends and the cluster removes the request.
  */
-import type { LoggerDeps } from '../../lib/logger.js';
-import type { Lease } from '../../api/lease.js';
-import { isStillHeld } from '../../api/outage-grace.js';
-import { checkBytesOfAnyRealm } from '../../api/requests.js';
-import { whenHeld } from '../../api/when-held.js';
-import type { CallOptions, ClientState } from '../../calls/caller.js';
-import type { DroppedCalls } from '../../calls/dropped-calls.js';
-import { withTimeout } from '../../calls/waiting.js';
-import type { DisconnectOptions } from '../../core/disconnect-options.js';
-import type { LeaseId } from '../../core/ids.js';
-import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
-import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import type { OutageOptions } from '../../core/outage-options.js';
-import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
-import type { TokenMonitor } from '../../core/token-monitor.js';
-import { tracedAttempt } from '../../core/trace-context.js';
-import { randomId } from '../../lib/random.js';
-import { type Bytes, bufferFrom } from '../../wire/bytes.js';
+import type { LoggerDeps } from '../../lib/logger.ts';
+import type { Lease } from '../../api/lease.ts';
+import { isStillHeld } from '../../api/outage-grace.ts';
+import { checkBytesOfAnyRealm } from '../../api/requests.ts';
+import { whenHeld } from '../../api/when-held.ts';
+import type { CallOptions, ClientState } from '../../calls/caller.ts';
+import type { DroppedCalls } from '../../calls/dropped-calls.ts';
+import { withTimeout } from '../../calls/waiting.ts';
+import type { DisconnectOptions } from '../../core/disconnect-options.ts';
+import type { LeaseId } from '../../core/ids.ts';
+import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.ts';
+import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import type { OutageOptions } from '../../core/outage-options.ts';
+import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.ts';
+import type { TokenMonitor } from '../../core/token-monitor.ts';
+import { tracedAttempt } from '../../core/trace-context.ts';
+import { randomId } from '../../lib/random.ts';
+import { type Bytes, bufferFrom } from '../../wire/bytes.ts';
 import {
   grantAcquire,
   type AcquireResponse,
   type AcquireFields,
   type AwaitResponse,
   type ReleaseFlags,
-} from '../../wire/grant-wire.js';
-import { boundsOf } from '../../wire/key-range.js';
-import type { Request } from '../../wire/request.js';
-import type { Admission, Leave } from '../runtime/admission.js';
-import { awaitEvent, type EventDeps } from './await-event.js';
-import type { BackgroundReleases } from './background-releases.js';
-import type { CrowdLimits } from './crowd-limits.js';
-import { waitInCrowd, type WhileCrowded } from './crowded-wait.js';
-import { EarlyAcquire } from './early-acquire.js';
-import { LockLeaseUse, releaseAbandoned } from './release.js';
-import type { Turn } from './request-order.js';
-import { isTimeout, queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
-import { Grant, type GrantArgs } from './grant.js';
-import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
-import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
-import type { LeaseUse } from '../runtime/lease-pool.js';
-import type { EndLoop } from '../supervision/closing.js';
-import type { RunningTasks } from '../supervision/running-tasks.js';
-import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
-import { withRetries } from '../runtime/retry.js';
-import type { WorkReports } from '../reports/work-reports.js';
+} from '../../wire/grant-wire.ts';
+import { boundsOf } from '../../wire/key-range.ts';
+import type { Request } from '../../wire/request.ts';
+import type { Admission, Leave } from '../runtime/admission.ts';
+import { awaitEvent, type EventDeps } from './await-event.ts';
+import type { BackgroundReleases } from './background-releases.ts';
+import type { CrowdLimits } from './crowd-limits.ts';
+import { waitInCrowd, type WhileCrowded } from './crowded-wait.ts';
+import { EarlyAcquire } from './early-acquire.ts';
+import { LockLeaseUse, releaseAbandoned } from './release.ts';
+import type { Turn } from './request-order.ts';
+import { isTimeout, queueTimeout, throwWithTimeoutReason } from './timeout-reason.ts';
+import { Grant, type GrantArgs } from './grant.ts';
+import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.ts';
+import { keysToRead, type ReadDeps, readValues } from './grant-values.ts';
+import type { LeaseUse } from '../runtime/lease-pool.ts';
+import type { EndLoop } from '../supervision/closing.ts';
+import type { RunningTasks } from '../supervision/running-tasks.ts';
+import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.ts';
+import { withRetries } from '../runtime/retry.ts';
+import type { WorkReports } from '../reports/work-reports.ts';
 
 export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, LoggerDeps {
   readonly state: () => ClientState;

@@ -2,14 +2,14 @@
  * Waits until a lock request is granted, wanted or lost. The member subscribes the session to the event and sends a
  * notice, so a wait occupies no request.
  */
-import type { Caller, CallOptions } from '../../calls/caller.js';
-import type { GrantNotices } from '../../calls/session/grant-notices.js';
-import type { FailureSource } from '../../calls/timeout-errors.js';
-import { timeLeft, withTimeout } from '../../calls/waiting.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { type AwaitFields, type AwaitResponse, grantAwait, type PendingNotice } from '../../wire/grant-wire.js';
-import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.js';
-import { type GrantTracer, withSpan } from './grant-trace.js';
+import type { Caller, CallOptions } from '../../calls/caller.ts';
+import type { GrantNotices } from '../../calls/session/grant-notices.ts';
+import type { FailureSource } from '../../calls/timeout-errors.ts';
+import { timeLeft, withTimeout } from '../../calls/waiting.ts';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import { type AwaitFields, type AwaitResponse, grantAwait, type PendingNotice } from '../../wire/grant-wire.ts';
+import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.ts';
+import { type GrantTracer, withSpan } from './grant-trace.ts';
 
 export interface EventDeps extends RetryDeps, FailureSource {
   readonly caller: Caller;

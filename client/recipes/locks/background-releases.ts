@@ -2,12 +2,12 @@
  * Sends the releases that their calls do not wait for (`waitForRelease: false`). A release enters the session before its
  * call settles, so the cluster applies it before the client's later writes and lock requests.
  */
-import { waitAtMost } from '../../calls/waiting.js';
-import { messageOf } from '../../core/quorate-error.js';
-import { type Logger, warnEveryMinute } from '../../lib/logger.js';
-import type { LeaseUse } from '../runtime/lease-pool.js';
-import type { RunningTasks } from '../supervision/running-tasks.js';
-import { release, releaseAbandoned, type ReleaseDeps } from './release.js';
+import { waitAtMost } from '../../calls/waiting.ts';
+import { messageOf } from '../../core/quorate-error.ts';
+import { type Logger, warnEveryMinute } from '../../lib/logger.ts';
+import type { LeaseUse } from '../runtime/lease-pool.ts';
+import type { RunningTasks } from '../supervision/running-tasks.ts';
+import { release, releaseAbandoned, type ReleaseDeps } from './release.ts';
 
 /** The most pending background releases of a client. Further calls wait for their release. */
 export const BACKGROUND_RELEASES_MAX = 1_024;

@@ -2,8 +2,8 @@
  * Limits a client's waiters for a lock that keeps changing hands and still cannot serve them. Every surplus waiter costs two
  * log entries, which delay the handovers. See contributing/adr/0051-early-withdrawal.md.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { AcquireFields } from '../../wire/grant-wire.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { AcquireFields } from '../../wire/grant-wire.ts';
 
 /**
  * The limit applies after `count` periods between two timeouts, each of at least this `share` of a timeout and with a

@@ -2,12 +2,12 @@
  * Waits in the long queue of a lock. If waiters withdrew at their deadlines, the lock would pass from one expired waiter to
  * the next. See contributing/adr/0051-early-withdrawal.md.
  */
-import type { CallOptions } from '../../calls/caller.js';
-import { pause } from '../../calls/waiting.js';
-import { isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
-import { type Logger, warnOnce } from '../../lib/logger.js';
-import { grantRelease } from '../../wire/grant-wire.js';
-import type { EventDeps } from './await-event.js';
+import type { CallOptions } from '../../calls/caller.ts';
+import { pause } from '../../calls/waiting.ts';
+import { isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.ts';
+import { type Logger, warnOnce } from '../../lib/logger.ts';
+import { grantRelease } from '../../wire/grant-wire.ts';
+import type { EventDeps } from './await-event.ts';
 
 /** A waiter offers to withdraw this long before its deadline, plus a round trip, but within this share of its timeout. */
 const MARGIN = { ms: 100, share: 1 / 3 } as const;

@@ -2,14 +2,14 @@
  * An acquire request that is sent right behind the request for its lease, which saves a round trip. The session applies
  * both in order. The response is used only after the lease has arrived, and otherwise the request is withdrawn.
  */
-import type { CallOptions } from '../../calls/caller.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { type AcquireResponse, grantRelease } from '../../wire/grant-wire.js';
-import type { Request } from '../../wire/request.js';
-import { ATTEMPT_MS, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
-import type { RunningTasks } from '../supervision/running-tasks.js';
-import type { ReleaseDeps } from './release.js';
+import type { CallOptions } from '../../calls/caller.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { type AcquireResponse, grantRelease } from '../../wire/grant-wire.ts';
+import type { Request } from '../../wire/request.ts';
+import { ATTEMPT_MS, isUnavailableOrBusy, withRetries } from '../runtime/retry.ts';
+import type { RunningTasks } from '../supervision/running-tasks.ts';
+import type { ReleaseDeps } from './release.ts';
 
 interface EarlyDeps extends ReleaseDeps {
   readonly tasks: RunningTasks;
@@ -20,12 +20,10 @@ export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadli
   readonly #canceling = new AbortController();
   readonly #response: Promise<AcquireResponse>;
   #isReceived = false;
+  readonly attempt: Attempt;
 
-  constructor(
-    deps: EarlyDeps,
-    readonly attempt: Attempt,
-    request: Request<AcquireResponse>,
-  ) {
+  constructor(deps: EarlyDeps, attempt: Attempt, request: Request<AcquireResponse>) {
+    this.attempt = attempt;
     this.#deps = deps;
     const timeout = Math.min(attempt.deadlineAt - deps.clock.now(), ATTEMPT_MS);
     this.#response = deps.caller.call(request, { signal: this.#canceling.signal, timeout });

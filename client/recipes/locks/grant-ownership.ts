@@ -1,5 +1,5 @@
-import type { Owned, SupervisorDeps } from '../supervision/owned.js';
-import type { Grant } from './grant.js';
+import type { Owned, SupervisorDeps } from '../supervision/owned.ts';
+import type { Grant } from './grant.ts';
 
 /** Describes `grant` to `supervise`. A recipe that builds on a lock replaces the fields in which it differs. */
 export function ownedGrant(deps: SupervisorDeps, grant: Grant): Owned {

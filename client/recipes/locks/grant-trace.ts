@@ -3,8 +3,8 @@
  * names, metadata or values. A grant is traced only if the channel had a subscriber when it was requested.
  */
 import { channel } from 'node:diagnostics_channel';
-import { checkedTraceparent, traceparentOf } from '../../core/trace-context.js';
-import type { Request } from '../../wire/request.js';
+import { checkedTraceparent, traceparentOf } from '../../core/trace-context.ts';
+import type { Request } from '../../wire/request.ts';
 
 /** The type of a lock. Each type has its own names: a mutex and a semaphore with the same name are unrelated. */
 export type GrantKind = 'mutex' | 'rwLock' | 'semaphore' | 'election' | 'cron' | 'once' | 'feed';

@@ -1,13 +1,13 @@
 /** The keys that an acquire reads (the `read` option), and their entries. */
-import { GRANT_READ_KEYS_MAX } from '#common/grant-values.js';
-import { ownCopy } from '#common/own-copy.js';
-import { checkKey, type Requests } from '../../api/requests.js';
-import type { Caller, CallOptions } from '../../calls/caller.js';
-import { invalid } from '../../core/numbers.js';
-import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import { type Bytes, bufferFrom } from '../../wire/bytes.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.js';
+import { GRANT_READ_KEYS_MAX } from '../../../common/grant-values.ts';
+import { ownCopy } from '../../../common/own-copy.ts';
+import { checkKey, type Requests } from '../../api/requests.ts';
+import type { Caller, CallOptions } from '../../calls/caller.ts';
+import { invalid } from '../../core/numbers.ts';
+import { invalidArgument, isQuorateError } from '../../core/quorate-error.ts';
+import { type Bytes, bufferFrom } from '../../wire/bytes.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.ts';
 
 export interface ReadDeps extends RetryDeps {
   readonly caller: Caller;

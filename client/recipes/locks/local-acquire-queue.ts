@@ -1,12 +1,12 @@
 /** Queues the acquire calls of a mutex object with `keepFor` in call order. A waiter in the cluster would end the caching. */
-import { BLOCKED_MS } from '#common/work-outcomes.js';
-import { withTimeout } from '../../calls/waiting.js';
-import { leaseTermsOf } from '../../core/lease-terms.js';
-import { checkMs } from '../../core/numbers.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import type { AcquireOptions, GrantDeps } from './acquire.js';
-import type { Grant } from './grant.js';
-import { isTimeout, queueTimeout } from './timeout-reason.js';
+import { BLOCKED_MS } from '../../../common/work-outcomes.ts';
+import { withTimeout } from '../../calls/waiting.ts';
+import { leaseTermsOf } from '../../core/lease-terms.ts';
+import { checkMs } from '../../core/numbers.ts';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import type { AcquireOptions, GrantDeps } from './acquire.ts';
+import type { Grant } from './grant.ts';
+import { isTimeout, queueTimeout } from './timeout-reason.ts';
 
 /** The maximum number of queued calls per mutex object. */
 const WAITING_MAX = 65_536;

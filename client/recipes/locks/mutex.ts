@@ -1,10 +1,10 @@
-import { timeLeft } from '../../calls/waiting.js';
-import { checkMs } from '../../core/numbers.js';
-import { describeTimeouts, describeWaits } from '../../calls/timeout-errors.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import { randomId } from '../../lib/random.js';
-import { trackNested } from '../supervision/nested-locks.js';
+import { timeLeft } from '../../calls/waiting.ts';
+import { checkMs } from '../../core/numbers.ts';
+import { describeTimeouts, describeWaits } from '../../calls/timeout-errors.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument, isQuorateError } from '../../core/quorate-error.ts';
+import { randomId } from '../../lib/random.ts';
+import { trackNested } from '../supervision/nested-locks.ts';
 import {
   ACQUIRE_OPTIONS,
   acquireGrant,
@@ -13,24 +13,24 @@ import {
   type GrantDeps,
   tryGrant,
   type GrantSpec,
-} from './acquire.js';
-import { ExpiringAcquire } from './expiring/acquire-expiring.js';
-import { attachGrant } from './expiring/attach.js';
+} from './acquire.ts';
+import { ExpiringAcquire } from './expiring/acquire-expiring.ts';
+import { attachGrant } from './expiring/attach.ts';
 import {
   checkNoLeaseOptions,
   checkOwner,
   durationOf,
   type ExpiryOptions,
   isExpiring,
-} from './expiring/expiry-options.js';
-import type { Grant } from './grant.js';
-import type { GrantKind } from './grant-trace.js';
-import { keysToRead } from './grant-values.js';
-import { CachedLock } from './cached-lock.js';
-import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './self-waits.js';
-import type { ExtendLockOptions } from './expiring/expiring-locks.js';
-import { ReentrancyGuard } from './reentrancy-guard.js';
-import { LocalAcquireQueue } from './local-acquire-queue.js';
+} from './expiring/expiry-options.ts';
+import type { Grant } from './grant.ts';
+import type { GrantKind } from './grant-trace.ts';
+import { keysToRead } from './grant-values.ts';
+import { CachedLock } from './cached-lock.ts';
+import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './self-waits.ts';
+import type { ExtendLockOptions } from './expiring/expiring-locks.ts';
+import { ReentrancyGuard } from './reentrancy-guard.ts';
+import { LocalAcquireQueue } from './local-acquire-queue.ts';
 import {
   type LockCallback,
   optionsRefusal,
@@ -39,7 +39,7 @@ import {
   runUnder,
   type TryRunResult,
   tryRunUnder,
-} from './run-under.js';
+} from './run-under.ts';
 
 /** Options of `client.mutex`. */
 export interface MutexOptions {

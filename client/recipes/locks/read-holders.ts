@@ -1,7 +1,7 @@
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import type { AdminRpc } from '../../admin/rpc.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { type Observed, observedFrom } from '../../wire/observe-wire.js';
+import { CoordinationDefinition } from '../../../proto/gen/quorate/v1/coordination.ts';
+import type { AdminRpc } from '../../admin/rpc.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { type Observed, observedFrom } from '../../wire/observe-wire.ts';
 
 /** Reads the holders of a lock or election linearizably. */
 export async function readHolders(rpc: AdminRpc, name: Buffer, options?: CallOptions): Promise<Observed> {

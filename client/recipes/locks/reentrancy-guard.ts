@@ -2,8 +2,8 @@
  * Counts the locks without a callback that one lock object holds or awaits, to reject a call that may deadlock with them.
  * The check is local because the cluster may still have the acquire request of a failed call, which must not count.
  */
-import { QuorateError } from '../../core/quorate-error.js';
-import type { Grant } from './grant.js';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { Grant } from './grant.ts';
 
 export class ReentrancyGuard {
   readonly #open = { shared: 0, exclusive: 0 };

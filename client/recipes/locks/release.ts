@@ -1,13 +1,13 @@
 /** Releases acquire requests, whether they hold a lock or still wait for it. */
-import type { Lease } from '../../api/lease.js';
-import type { Caller, CallOptions } from '../../calls/caller.js';
-import { wrongType } from '../../core/argument-types.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import { grantRelease, type ReleaseFlags } from '../../wire/grant-wire.js';
-import { cleanUp } from '../runtime/cleanup.js';
-import type { LeaseUse } from '../runtime/lease-pool.js';
-import { underLease } from '../runtime/under-lease.js';
-import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.js';
+import type { Lease } from '../../api/lease.ts';
+import type { Caller, CallOptions } from '../../calls/caller.ts';
+import { wrongType } from '../../core/argument-types.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import { grantRelease, type ReleaseFlags } from '../../wire/grant-wire.ts';
+import { cleanUp } from '../runtime/cleanup.ts';
+import type { LeaseUse } from '../runtime/lease-pool.ts';
+import { underLease } from '../runtime/under-lease.ts';
+import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.ts';
 
 export interface ReleaseDeps extends RetryDeps {
   readonly caller: Caller;

@@ -3,10 +3,10 @@
  * requests and none for others. It then waits only until the earlier requests are submitted to the session, which
  * applies writes in order, so a burst still travels in one batch.
  */
-import type { CallOptions } from '../../calls/caller.js';
-import { withTimeout } from '../../calls/waiting.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import type { Clock } from '../../lib/clock.js';
+import type { CallOptions } from '../../calls/caller.ts';
+import { withTimeout } from '../../calls/waiting.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { Clock } from '../../lib/clock.ts';
 
 /** The maximum number of a client's requests for one lock that wait to be submitted. */
 const UNSENT_MAX = 65_536;

@@ -1,23 +1,23 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
-import { whenHeld } from '../../api/when-held.js';
-import type { ProgressOptions } from '../../api/progress.js';
-import { originOf, withOrigin } from '../../core/error-origin.js';
-import { checkOptions, type KnownOptions, type NamesOf } from '../../core/option-names.js';
-import type { OptionName } from '../../core/option-types.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import { ACQUIRE_OPTIONS, type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
-import type { BackgroundReleases } from './background-releases.js';
-import type { Grant } from './grant.js';
-import type { Clock } from '../../lib/clock.js';
-import { reportLateError } from '../supervision/late-errors.js';
-import { checkFunction } from '../runtime/arguments.js';
-import { asNotApplied, withUnknownOutcome } from '../supervision/outcome.js';
-import { enclosingTasks, type Task } from '../supervision/running-tasks.js';
-import { isLoss } from '../runtime/under-lease.js';
-import { POLICIES } from '../../core/callback-fate.js';
-import type { Owned } from '../supervision/owned.js';
-import { supervise } from '../supervision/supervise.js';
-import { ownedGrant } from './grant-ownership.js';
+import { whenHeld } from '../../api/when-held.ts';
+import type { ProgressOptions } from '../../api/progress.ts';
+import { originOf, withOrigin } from '../../core/error-origin.ts';
+import { checkOptions, type KnownOptions, type NamesOf } from '../../core/option-names.ts';
+import type { OptionName } from '../../core/option-types.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import { ACQUIRE_OPTIONS, type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.ts';
+import type { BackgroundReleases } from './background-releases.ts';
+import type { Grant } from './grant.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { reportLateError } from '../supervision/late-errors.ts';
+import { checkFunction } from '../runtime/arguments.ts';
+import { asNotApplied, withUnknownOutcome } from '../supervision/outcome.ts';
+import { enclosingTasks, type Task } from '../supervision/running-tasks.ts';
+import { isLoss } from '../runtime/under-lease.ts';
+import { POLICIES } from '../../core/callback-fate.ts';
+import type { Owned } from '../supervision/owned.ts';
+import { supervise } from '../supervision/supervise.ts';
+import { ownedGrant } from './grant-ownership.ts';
 
 /** A callback that runs while its process holds a lock or semaphore permits. */
 export type LockCallback<Result> = (grant: Grant) => Promise<Result> | Result;
@@ -76,12 +76,17 @@ interface Start<Result, Acquired> {
 
 /** A running callback. `clock` identifies its process, because a test cluster simulates several processes in one. */
 class LockTask implements Task {
-  constructor(
-    readonly grant: Grant,
-    readonly keys: readonly string[],
-    readonly clock: Clock,
-    readonly isRecorded: boolean | undefined,
-  ) {}
+  readonly grant: Grant;
+  readonly keys: readonly string[];
+  readonly clock: Clock;
+  readonly isRecorded: boolean | undefined;
+
+  constructor(grant: Grant, keys: readonly string[], clock: Clock, isRecorded: boolean | undefined) {
+    this.grant = grant;
+    this.keys = keys;
+    this.clock = clock;
+    this.isRecorded = isRecorded;
+  }
 
   stop(reason: unknown): void {
     this.grant.requestStop(reason);

@@ -1,9 +1,9 @@
-import { describeWaits } from '../../calls/timeout-errors.js';
-import { acquireGrant, type AcquireOptions } from './acquire.js';
-import { trackNested } from '../supervision/nested-locks.js';
-import type { Grant } from './grant.js';
-import { inCallOrder, type LockDeps, WAIT_HINT } from './self-waits.js';
-import { ReentrancyGuard } from './reentrancy-guard.js';
+import { describeWaits } from '../../calls/timeout-errors.ts';
+import { acquireGrant, type AcquireOptions } from './acquire.ts';
+import { trackNested } from '../supervision/nested-locks.ts';
+import type { Grant } from './grant.ts';
+import { inCallOrder, type LockDeps, WAIT_HINT } from './self-waits.ts';
+import { ReentrancyGuard } from './reentrancy-guard.ts';
 
 /**
  * A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order.

@@ -2,13 +2,13 @@
  * Handles a request for a lock that its own process may hold: it is rejected, or it waits in call order. The async
  * context only suggests a self-deadlock, because a task queue or connection pool passes it on to unrelated code.
  */
-import type { AdminRpc } from '../../admin/rpc.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import { warnOnce } from '../../lib/logger.js';
-import type { GrantDeps, GrantSpec } from './acquire.js';
-import type { ExpiringLocks } from './expiring/expiring-locks.js';
-import type { RequestOrder } from './request-order.js';
-import { enclosingGrants } from './run-under.js';
+import type { AdminRpc } from '../../admin/rpc.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import { warnOnce } from '../../lib/logger.ts';
+import type { GrantDeps, GrantSpec } from './acquire.ts';
+import type { ExpiringLocks } from './expiring/expiring-locks.ts';
+import type { RequestOrder } from './request-order.ts';
+import { enclosingGrants } from './run-under.ts';
 
 export interface LockDeps extends GrantDeps {
   readonly order: RequestOrder;

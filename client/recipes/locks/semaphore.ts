@@ -1,6 +1,6 @@
-import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
-import { describeWaits } from '../../calls/timeout-errors.js';
-import type { NamesOf } from '../../core/option-names.js';
+import { checkInteger, UINT32_MAX } from '../../core/numbers.ts';
+import { describeWaits } from '../../calls/timeout-errors.ts';
+import type { NamesOf } from '../../core/option-names.ts';
 import {
   ACQUIRE_OPTIONS,
   acquireGrant,
@@ -8,9 +8,9 @@ import {
   type GrantDeps,
   tryGrant,
   type GrantSpec,
-} from './acquire.js';
-import { trackNested } from '../supervision/nested-locks.js';
-import type { Grant } from './grant.js';
+} from './acquire.ts';
+import { trackNested } from '../supervision/nested-locks.ts';
+import type { Grant } from './grant.ts';
 import {
   type LockCallback,
   optionsRefusal,
@@ -19,7 +19,7 @@ import {
   runUnder,
   type TryRunResult,
   tryRunUnder,
-} from './run-under.js';
+} from './run-under.ts';
 
 /** Options for acquiring permits of a {@link Semaphore}. */
 export interface PermitOptions extends AcquireOptions {

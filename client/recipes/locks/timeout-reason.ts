@@ -1,5 +1,5 @@
-import type { ClientState } from '../../calls/caller.js';
-import { isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
+import type { ClientState } from '../../calls/caller.ts';
+import { isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.ts';
 
 /** Returns the error of a call that timed out in the queue of a lock. Without a connection, the lock may be free. */
 export function queueTimeout(state: ClientState, names: readonly Buffer[] = []): QuorateError {

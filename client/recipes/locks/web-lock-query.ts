@@ -1,21 +1,21 @@
 /** Lists the holders and waiters of locks for `client.locks.query`. */
 import { isUtf8 } from 'node:buffer';
-import { endOfPrefix } from '#common/key-range.js';
+import { endOfPrefix } from '../../../common/key-range.ts';
 import {
   CoordinationDefinition,
   type GrantEntry,
   GrantMode,
   type GrantQueue,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import type { AdminRpc } from '../../admin/rpc.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, withTimeout } from '../../calls/waiting.js';
-import { checkInteger, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
-import { withRetries } from '../runtime/retry.js';
-import { keysOf, type LockDeps } from './self-waits.js';
-import type { LockMode } from './web-lock-request.js';
+} from '../../../proto/gen/quorate/v1/coordination.ts';
+import type { AdminRpc } from '../../admin/rpc.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { timeLeft, withTimeout } from '../../calls/waiting.ts';
+import { checkInteger, invalid } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument, isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.ts';
+import { withRetries } from '../runtime/retry.ts';
+import { keysOf, type LockDeps } from './self-waits.ts';
+import type { LockMode } from './web-lock-request.ts';
 
 /** Options of `client.locks.query`. Without `name` or `prefix`, it selects all locks in the client's namespace. */
 export interface LockQueryOptions extends CallOptions {

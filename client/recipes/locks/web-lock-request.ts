@@ -1,8 +1,8 @@
 /** The arguments of `client.locks.request`, converted and checked in the order of Web IDL and the Web Locks API. */
-import { invalid } from '../../core/numbers.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import type { Grant } from './grant.js';
-import { RUN_OPTIONS, type RunOptions } from './run-under.js';
+import { invalid } from '../../core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import type { Grant } from './grant.ts';
+import { RUN_OPTIONS, type RunOptions } from './run-under.ts';
 
 /** A lock has either one `exclusive` holder, or any number of `shared` holders. */
 export type LockMode = 'exclusive' | 'shared';

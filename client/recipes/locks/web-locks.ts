@@ -1,16 +1,16 @@
 import { isUtf8 } from 'node:buffer';
-import { evictionError } from '../../core/lock-loss.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import { trackNested } from '../supervision/nested-locks.js';
-import { asUnknown, withUnknownOutcome } from '../supervision/outcome.js';
-import { isLoss } from '../runtime/under-lease.js';
-import { type AcquireOptions, acquireGrant, type GrantSpec, tryGrant } from './acquire.js';
-import type { Grant } from './grant.js';
-import { inCallOrder, keysOf, warnOfSelfDeadlock } from './self-waits.js';
-import { tryRunUnder } from './run-under.js';
-import { type LockQueryOptions, type LockSnapshot, queryLocks, type WebLockDeps } from './web-lock-query.js';
-import { type LockRequest, type LockRequestOptions, parseLockRequest, type WebLock } from './web-lock-request.js';
+import { evictionError } from '../../core/lock-loss.ts';
+import { describeTimeouts } from '../../calls/timeout-errors.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import { trackNested } from '../supervision/nested-locks.ts';
+import { asUnknown, withUnknownOutcome } from '../supervision/outcome.ts';
+import { isLoss } from '../runtime/under-lease.ts';
+import { type AcquireOptions, acquireGrant, type GrantSpec, tryGrant } from './acquire.ts';
+import type { Grant } from './grant.ts';
+import { inCallOrder, keysOf, warnOfSelfDeadlock } from './self-waits.ts';
+import { tryRunUnder } from './run-under.ts';
+import { type LockQueryOptions, type LockSnapshot, queryLocks, type WebLockDeps } from './web-lock-query.ts';
+import { type LockRequest, type LockRequestOptions, parseLockRequest, type WebLock } from './web-lock-request.ts';
 
 /**
  * The Web Locks API (`navigator.locks`) across all clients of a cluster. It shares its names with `client.mutex` and

@@ -1,15 +1,15 @@
 /** Adds the jobs of due schedules. One transaction adds a job and moves its schedule on, so a due time adds at most one. */
-import { groupOfId } from '#common/recipes/queue-groups.js';
-import { SCHEDULE_DEAD_LETTERS_MAX } from '#common/recipes/queue-schedules.js';
-import { get, type Op } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { isQuorateError, isUnavailable, messageOf } from '../../core/quorate-error.js';
-import { BoundedMap } from '../../lib/bounded-map.js';
-import type { ParseRule } from '../cron/rule-parser.js';
-import { timingIn, timingSlots } from '../cron/timing.js';
-import { BATCH_OPS } from '../workers/worker.js';
-import type { QueueStore } from './queue-store.js';
-import { isAsRead, isBusy, jobOf, readSchedules, type ScheduleState, storeOps } from './schedule-state.js';
+import { groupOfId } from '../../../common/recipes/queue-groups.ts';
+import { SCHEDULE_DEAD_LETTERS_MAX } from '../../../common/recipes/queue-schedules.ts';
+import { get, type Op } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { isQuorateError, isUnavailable, messageOf } from '../../core/quorate-error.ts';
+import { BoundedMap } from '../../lib/bounded-map.ts';
+import type { ParseRule } from '../cron/rule-parser.ts';
+import { timingIn, timingSlots } from '../cron/timing.ts';
+import { BATCH_OPS } from '../workers/worker.ts';
+import type { QueueStore } from './queue-store.ts';
+import { isAsRead, isBusy, jobOf, readSchedules, type ScheduleState, storeOps } from './schedule-state.ts';
 
 /** The schedules that share a transaction. Each takes three conditions and three operations. */
 export const BATCH_SCHEDULES = Math.floor(BATCH_OPS / 3);

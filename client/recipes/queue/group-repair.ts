@@ -2,18 +2,18 @@
  * Lets a group continue whose head an operator has deleted. Nothing reports such a deletion, so the
  * queue's oldest consumer reads the groups regularly, but only while the queue has any.
  */
-import { isGroupId } from '#common/recipes/queue-groups.js';
-import { groupIdOfReady } from '#common/recipes/queue.js';
-import { cmp, del } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { pause } from '../../calls/waiting.js';
-import type { Revision } from '../../core/ids.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { untilRange } from '../runtime/range-mirror.js';
-import type { Worker } from '../workers/worker.js';
-import { groupIdIn, isUnchanged } from './queue-jobs.js';
-import type { QueueStore } from './queue-store.js';
+import { isGroupId } from '../../../common/recipes/queue-groups.ts';
+import { groupIdOfReady } from '../../../common/recipes/queue.ts';
+import { cmp, del } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { pause } from '../../calls/waiting.ts';
+import type { Revision } from '../../core/ids.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { untilRange } from '../runtime/range-mirror.ts';
+import type { Worker } from '../workers/worker.ts';
+import { groupIdIn, isUnchanged } from './queue-jobs.ts';
+import type { QueueStore } from './queue-store.ts';
 
 const CHECK_MS = 30_000;
 

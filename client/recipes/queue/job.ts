@@ -1,14 +1,14 @@
 /** The argument of a queue's function. */
-import { withDigest } from '#common/platform/item-id.js';
-import { GROUP_BYTES_MAX, groupOfId } from '#common/recipes/queue-groups.js';
-import { parseScheduledJobId } from '#common/recipes/queue-schedules.js';
-import { DIGEST_MARK } from '#common/recipes/work-sets.js';
-import type { Op } from '../../api/txn.js';
-import { Assignment } from '../workers/assignment.js';
-import { fenceNameOf } from '../workers/fence-name.js';
-import type { Worker } from '../workers/worker.js';
-import type { Arrival } from './queue-slots.js';
-import type { QueueStore } from './queue-store.js';
+import { withDigest } from '../../../common/platform/item-id.ts';
+import { GROUP_BYTES_MAX, groupOfId } from '../../../common/recipes/queue-groups.ts';
+import { parseScheduledJobId } from '../../../common/recipes/queue-schedules.ts';
+import { DIGEST_MARK } from '../../../common/recipes/work-sets.ts';
+import type { Op } from '../../api/txn.ts';
+import { Assignment } from '../workers/assignment.ts';
+import { fenceNameOf } from '../workers/fence-name.ts';
+import type { Worker } from '../workers/worker.ts';
+import type { Arrival } from './queue-slots.ts';
+import type { QueueStore } from './queue-store.ts';
 
 /**
  * One attempt to run a job. Its `signal` aborts when another consumer may get the job. To hand the job back

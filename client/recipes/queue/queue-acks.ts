@@ -1,6 +1,6 @@
 /** Sends the acknowledgements of the jobs that a consumer finishes in one turn of the event loop in few transactions. */
-import type { Op } from '../../api/txn.js';
-import { BATCH_OPS, type Worker } from '../workers/worker.js';
+import type { Op } from '../../api/txn.ts';
+import { BATCH_OPS, type Worker } from '../workers/worker.ts';
 
 interface Ack {
   readonly op: Op<unknown>;

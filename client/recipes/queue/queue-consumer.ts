@@ -2,23 +2,23 @@
  * Runs the jobs of a queue. A consumer has one slot for each job that it can run at a time, and further slots while it
  * claims ahead. It starts the jobs in the order of their arrival, whichever slot they are in.
  */
-import { parseCount } from '#common/recipes/queue-groups.js';
-import { encodeConsumer, FIRST_AHEAD_SLOT, type StoredJob } from '#common/recipes/queue.js';
-import { get, put } from '../../api/txn.js';
-import { ChangeSignal } from '../../calls/change-signal.js';
-import { pause, waitAtMost } from '../../calls/waiting.js';
-import { backoffDelayMs } from '../../core/backoff.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { Timer } from '../../lib/clock.js';
-import type { Worker } from '../workers/worker.js';
-import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.js';
-import { QueueAcks } from './queue-acks.js';
-import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.js';
-import { QueueRotation } from './queue-rotation.js';
-import { type Arrival, QueueSlots } from './queue-slots.js';
-import { frontPlace, type QueueStore } from './queue-store.js';
-import { QueueUpkeep } from './queue-upkeep.js';
-import { DRAIN_MS_MAX, isSuspect, SEPARATION_MS_PER_LOSS, worstSuspects } from './suspects.js';
+import { parseCount } from '../../../common/recipes/queue-groups.ts';
+import { encodeConsumer, FIRST_AHEAD_SLOT, type StoredJob } from '../../../common/recipes/queue.ts';
+import { get, put } from '../../api/txn.ts';
+import { ChangeSignal } from '../../calls/change-signal.ts';
+import { pause, waitAtMost } from '../../calls/waiting.ts';
+import { backoffDelayMs } from '../../core/backoff.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { Timer } from '../../lib/clock.ts';
+import type { Worker } from '../workers/worker.ts';
+import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.ts';
+import { QueueAcks } from './queue-acks.ts';
+import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.ts';
+import { QueueRotation } from './queue-rotation.ts';
+import { type Arrival, QueueSlots } from './queue-slots.ts';
+import { frontPlace, type QueueStore } from './queue-store.ts';
+import { QueueUpkeep } from './queue-upkeep.ts';
+import { DRAIN_MS_MAX, isSuspect, SEPARATION_MS_PER_LOSS, worstSuspects } from './suspects.ts';
 
 /** An attempt that has started, and whose end is not stored yet. */
 interface Started<Value> {

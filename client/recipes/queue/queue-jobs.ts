@@ -1,11 +1,11 @@
 /** Counts, finds, requeues and deletes the stored jobs of a queue, for applications and operators. */
-import { decodeJob, type StoredJob } from '#common/recipes/queue.js';
-import { addition, cmp, type Condition, del, get, type Op } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import type { TimeLeft } from '../../calls/waiting.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { BATCH_OPS, checkName } from '../workers/worker.js';
-import type { QueueStore } from './queue-store.js';
+import { decodeJob, type StoredJob } from '../../../common/recipes/queue.ts';
+import { addition, cmp, type Condition, del, get, type Op } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import type { TimeLeft } from '../../calls/waiting.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { BATCH_OPS, checkName } from '../workers/worker.ts';
+import type { QueueStore } from './queue-store.ts';
 
 /** The numbers of a queue's jobs and consumers, all at one revision. */
 export interface QueueStats {

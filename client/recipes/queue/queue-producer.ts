@@ -2,16 +2,16 @@
  * Sends the jobs of `add`. The jobs of a group keep the order of their calls. The first call in a turn of the event loop is
  * sent at once, and further ones share transactions, unless requests are traced: a request has only one parent span.
  */
-import { areRequestsTraced } from '../../api/tracing.js';
-import type { Op } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { KeyedQueue } from '../../calls/keyed-queue.js';
-import { WAITING_MAX } from '../../calls/pending-calls.js';
-import { type TimeLeft, withTimeout } from '../../calls/waiting.js';
-import type { ErrorCode } from '../../core/error-code.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { AddResult } from '../../wire/txn-wire.js';
-import { BATCH_OPS, type WorkDeps } from '../workers/worker.js';
+import { areRequestsTraced } from '../../api/tracing.ts';
+import type { Op } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { KeyedQueue } from '../../calls/keyed-queue.ts';
+import { WAITING_MAX } from '../../calls/pending-calls.ts';
+import { type TimeLeft, withTimeout } from '../../calls/waiting.ts';
+import type { ErrorCode } from '../../core/error-code.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { AddResult } from '../../wire/txn-wire.ts';
+import { BATCH_OPS, type WorkDeps } from '../workers/worker.ts';
 
 /** A job that has passed its schema. */
 export interface NewJob {

@@ -3,13 +3,13 @@
  * always be slot 0 of the same consumer. After a job, the consumer therefore renames that key so that it sorts last
  * among the keys of slot 0.
  */
-import { formatSlot, type QueueKeys } from '#common/recipes/queue.js';
-import { cmp, del, get, type Op, put } from '../../api/txn.js';
-import { ChangeSignal } from '../../calls/change-signal.js';
-import { pause } from '../../calls/waiting.js';
-import type { RangeMirror } from '../runtime/range-mirror.js';
-import type { Worker } from '../workers/worker.js';
-import { commitUnlessFull } from './queue-routing.js';
+import { formatSlot, type QueueKeys } from '../../../common/recipes/queue.ts';
+import { cmp, del, get, type Op, put } from '../../api/txn.ts';
+import { ChangeSignal } from '../../calls/change-signal.ts';
+import { pause } from '../../calls/waiting.ts';
+import type { RangeMirror } from '../runtime/range-mirror.ts';
+import type { Worker } from '../workers/worker.ts';
+import { commitUnlessFull } from './queue-routing.ts';
 
 /** The shortest time between two renames, which bounds their cost on a busy queue. */
 const TURN_MS = 1_000;

@@ -1,12 +1,12 @@
 /** Passes a job on from a consumer on which it has failed, or whose schema rejects it. */
-import { decodeConsumer, encodeJob, FIRST_AHEAD_SLOT, slotOf, type StoredJob } from '#common/recipes/queue.js';
-import { cmp, del, get, put } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { Random } from '../../lib/random.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { Worker } from '../workers/worker.js';
-import type { QueueStore } from './queue-store.js';
+import { decodeConsumer, encodeJob, FIRST_AHEAD_SLOT, slotOf, type StoredJob } from '../../../common/recipes/queue.ts';
+import { cmp, del, get, put } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { Random } from '../../lib/random.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { Worker } from '../workers/worker.ts';
+import type { QueueStore } from './queue-store.ts';
 
 /** The consumers that could take a job. */
 interface Candidates {

@@ -2,16 +2,16 @@
  * Decides when to try each schedule of a queue. It runs in one consumer, and keeps only the due times in memory. Every try
  * reads the schedule again, so a try that is too early or comes from a second consumer is harmless.
  */
-import { scheduledJobStart } from '#common/platform/scheduled-job-start.js';
-import { parseScheduledJobId, SCHEDULED_JOB_START, scheduleOfKey } from '#common/recipes/queue-schedules.js';
-import { ChangeSignal } from '../../calls/change-signal.js';
-import { chunksOf } from '../../lib/chunks.js';
-import { warnEveryMinute } from '../../lib/logger.js';
-import { loadParser } from '../cron/rule-parser.js';
-import { TrustedTime } from '../cron/trusted-time.js';
-import type { Worker } from '../workers/worker.js';
-import { BATCH_SCHEDULES, DueJobs, type Outcome } from './due-jobs.js';
-import type { QueueStore } from './queue-store.js';
+import { scheduledJobStart } from '../../../common/platform/scheduled-job-start.ts';
+import { parseScheduledJobId, SCHEDULED_JOB_START, scheduleOfKey } from '../../../common/recipes/queue-schedules.ts';
+import { ChangeSignal } from '../../calls/change-signal.ts';
+import { chunksOf } from '../../lib/chunks.ts';
+import { warnEveryMinute } from '../../lib/logger.ts';
+import { loadParser } from '../cron/rule-parser.ts';
+import { TrustedTime } from '../cron/trusted-time.ts';
+import type { Worker } from '../workers/worker.ts';
+import { BATCH_SCHEDULES, DueJobs, type Outcome } from './due-jobs.ts';
+import type { QueueStore } from './queue-store.ts';
 
 /** The schedules that are tried at the same time. */
 const ROUND_SCHEDULES_MAX = { due: 40 * BATCH_SCHEDULES, refused: 8 * BATCH_SCHEDULES } as const;

@@ -1,17 +1,17 @@
 /** Stores, lists, triggers and removes the schedules of a queue, for applications and operators. */
-import { groupOfId } from '#common/recipes/queue-groups.js';
-import { encodeSchedule, SCHEDULES_MAX, type StoredSchedule } from '#common/recipes/queue-schedules.js';
-import { cmp, get } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import type { TimeLeft } from '../../calls/waiting.js';
-import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { commonSlots } from '../cron/rule-change.js';
-import type { ParseRule } from '../cron/rule-parser.js';
-import type { Slots } from '../cron/slots.js';
-import { isSameTiming, type Timing, timingIn, timingSlots } from '../cron/timing.js';
-import { isUnchanged } from './queue-jobs.js';
-import type { QueueStore } from './queue-store.js';
-import { isAsRead, isBusy, jobOf, readSchedules, scheduleIn, scheduleRange, storeOps } from './schedule-state.js';
+import { groupOfId } from '../../../common/recipes/queue-groups.ts';
+import { encodeSchedule, SCHEDULES_MAX, type StoredSchedule } from '../../../common/recipes/queue-schedules.ts';
+import { cmp, get } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import type { TimeLeft } from '../../calls/waiting.ts';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import { commonSlots } from '../cron/rule-change.ts';
+import type { ParseRule } from '../cron/rule-parser.ts';
+import type { Slots } from '../cron/slots.ts';
+import { isSameTiming, type Timing, timingIn, timingSlots } from '../cron/timing.ts';
+import { isUnchanged } from './queue-jobs.ts';
+import type { QueueStore } from './queue-store.ts';
+import { isAsRead, isBusy, jobOf, readSchedules, scheduleIn, scheduleRange, storeOps } from './schedule-state.ts';
 
 /** A schedule of a queue, with either `every` or the fields of a rule. */
 export type QueueSchedule<Value> = Timing & {

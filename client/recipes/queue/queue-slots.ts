@@ -2,15 +2,15 @@
  * Opens and withdraws the slots of a consumer, and follows the jobs that the server puts into them. The consumer watches
  * only its own slots, so a job wakes one consumer.
  */
-import { decodeJob, FIRST_AHEAD_SLOT, formatSlot, slotOf, type StoredJob } from '#common/recipes/queue.js';
-import { del, get, type Op } from '../../api/txn.js';
-import type { WatchBatch } from '../../api/watch.js';
-import { chunksOf } from '../../lib/chunks.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { RangeMirror } from '../runtime/range-mirror.js';
-import { BATCH_OPS, lost, type Worker } from '../workers/worker.js';
-import type { QueueRotation } from './queue-rotation.js';
-import type { QueueStore } from './queue-store.js';
+import { decodeJob, FIRST_AHEAD_SLOT, formatSlot, slotOf, type StoredJob } from '../../../common/recipes/queue.ts';
+import { del, get, type Op } from '../../api/txn.ts';
+import type { WatchBatch } from '../../api/watch.ts';
+import { chunksOf } from '../../lib/chunks.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { RangeMirror } from '../runtime/range-mirror.ts';
+import { BATCH_OPS, lost, type Worker } from '../workers/worker.ts';
+import type { QueueRotation } from './queue-rotation.ts';
+import type { QueueStore } from './queue-store.ts';
 
 /** A job that is in a slot and has not started. */
 export interface Arrival {

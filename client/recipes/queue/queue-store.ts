@@ -1,14 +1,14 @@
 /** Builds the transaction operations that add, move and claim the jobs of a queue. */
-import { encodeJob, formatDueTime, queueKeys, type QueueKeys, type StoredJob } from '#common/recipes/queue.js';
-import { traceWork } from '../../api/tracing.js';
-import { Op } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { type TimeLeft, timeLeft } from '../../calls/waiting.js';
-import type { LeaseId } from '../../core/ids.js';
-import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
-import type { AddResult, TxnOp } from '../../wire/txn-wire.js';
-import { fetchTime, knownTime } from '../runtime/known-time.js';
-import type { WorkDeps, Worker } from '../workers/worker.js';
+import { encodeJob, formatDueTime, queueKeys, type QueueKeys, type StoredJob } from '../../../common/recipes/queue.ts';
+import { traceWork } from '../../api/tracing.ts';
+import { Op } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { type TimeLeft, timeLeft } from '../../calls/waiting.ts';
+import type { LeaseId } from '../../core/ids.ts';
+import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.ts';
+import type { AddResult, TxnOp } from '../../wire/txn-wire.ts';
+import { fetchTime, knownTime } from '../runtime/known-time.ts';
+import type { WorkDeps, Worker } from '../workers/worker.ts';
 
 /** A consumer's slot, and the attempt in it that ends. */
 interface Claim {

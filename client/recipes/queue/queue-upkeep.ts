@@ -1,13 +1,13 @@
 /** The duties of a queue's oldest consumer: it requeues lost and delayed jobs, repairs groups, and runs the schedules. */
-import { decodeConsumer, decodeJob, type StoredJob } from '#common/recipes/queue.js';
-import { traceWork } from '../../api/tracing.js';
-import { cmp, type Condition, del, get } from '../../api/txn.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { repairGroups } from './group-repair.js';
-import { isUnchanged } from './queue-jobs.js';
-import { QueueScheduler } from './queue-scheduler.js';
-import { BACK, frontPlace, type QueueStore } from './queue-store.js';
-import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.js';
+import { decodeConsumer, decodeJob, type StoredJob } from '../../../common/recipes/queue.ts';
+import { traceWork } from '../../api/tracing.ts';
+import { cmp, type Condition, del, get } from '../../api/txn.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { repairGroups } from './group-repair.ts';
+import { isUnchanged } from './queue-jobs.ts';
+import { QueueScheduler } from './queue-scheduler.ts';
+import { BACK, frontPlace, type QueueStore } from './queue-store.ts';
+import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.ts';
 
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
 const LOSSES_MAX = 10;

@@ -1,31 +1,37 @@
-import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, QUEUE_LIMIT_MAX } from '#common/recipes/queue-groups.js';
-import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '#common/recipes/queue.js';
-import type { Lease } from '../../api/lease.js';
-import type { StandardSchema } from '../../api/standard-schema.js';
-import type { Op } from '../../api/txn.js';
-import { anyValue, type Checked, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.js';
-import { checkObject, isRecord } from '../../core/argument-types.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft } from '../../calls/waiting.js';
-import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
-import { randomId } from '../../lib/random.js';
-import { bufferFrom } from '../../wire/bytes.js';
-import type { AddResult } from '../../wire/txn-wire.js';
-import { loadParser } from '../cron/rule-parser.js';
-import { newTiming, type Timing, TIMING_OPTIONS } from '../cron/timing.js';
-import type { Job } from './job.js';
-import { QueueConsumer } from './queue-consumer.js';
-import { QueueJobs, type QueueStats } from './queue-jobs.js';
-import { type NewJob, QueueProducer } from './queue-producer.js';
-import { type QueueSchedule, QueueSchedules } from './queue-schedules.js';
-import { BACK, frontPlace, QueueStore } from './queue-store.js';
-import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.js';
-import { checkFunction } from '../runtime/arguments.js';
-import { withRetries } from '../runtime/retry.js';
-import { POLICIES } from '../../core/callback-fate.js';
+import {
+  GROUP_BYTES_MAX,
+  groupIdOf,
+  groupOfId,
+  isGroup,
+  QUEUE_LIMIT_MAX,
+} from '../../../common/recipes/queue-groups.ts';
+import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
+import type { Lease } from '../../api/lease.ts';
+import type { StandardSchema } from '../../api/standard-schema.ts';
+import type { Op } from '../../api/txn.ts';
+import { anyValue, type Checked, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.ts';
+import { checkObject, isRecord } from '../../core/argument-types.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { timeLeft } from '../../calls/waiting.ts';
+import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.ts';
+import { describeTimeouts } from '../../calls/timeout-errors.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.ts';
+import { randomId } from '../../lib/random.ts';
+import { bufferFrom } from '../../wire/bytes.ts';
+import type { AddResult } from '../../wire/txn-wire.ts';
+import { loadParser } from '../cron/rule-parser.ts';
+import { newTiming, type Timing, TIMING_OPTIONS } from '../cron/timing.ts';
+import type { Job } from './job.ts';
+import { QueueConsumer } from './queue-consumer.ts';
+import { QueueJobs, type QueueStats } from './queue-jobs.ts';
+import { type NewJob, QueueProducer } from './queue-producer.ts';
+import { type QueueSchedule, QueueSchedules } from './queue-schedules.ts';
+import { BACK, frontPlace, QueueStore } from './queue-store.ts';
+import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.ts';
+import { checkFunction } from '../runtime/arguments.ts';
+import { withRetries } from '../runtime/retry.ts';
+import { POLICIES } from '../../core/callback-fate.ts';
 
 /** Options of `client.queue`. */
 export interface QueueOptions<Input, Output> {

@@ -1,6 +1,6 @@
 /** Reads a queue's schedules with the counts of their jobs, and builds the operations that change them. */
-import { scheduledJobStart } from '#common/platform/scheduled-job-start.js';
-import { parseCount } from '#common/recipes/queue-groups.js';
+import { scheduledJobStart } from '../../../common/platform/scheduled-job-start.ts';
+import { parseCount } from '../../../common/recipes/queue-groups.ts';
 import {
   decodeSchedule,
   encodeSchedule,
@@ -8,13 +8,13 @@ import {
   scheduleOfKey,
   schedulePlace,
   type StoredSchedule,
-} from '#common/recipes/queue-schedules.js';
-import { cmp, type Condition, del, get, type Op, type Property } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { AddResult } from '../../wire/txn-wire.js';
-import { isUnchanged } from './queue-jobs.js';
-import { BACK, type QueueStore } from './queue-store.js';
+} from '../../../common/recipes/queue-schedules.ts';
+import { cmp, type Condition, del, get, type Op, type Property } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { AddResult } from '../../wire/txn-wire.ts';
+import { isUnchanged } from './queue-jobs.ts';
+import { BACK, type QueueStore } from './queue-store.ts';
 
 /** A schedule as one read has found it. */
 export interface ScheduleState {

@@ -2,7 +2,7 @@
  * Decides which jobs a consumer runs apart from all others. A crash counts a loss for each of the consumer's jobs, so a
  * job with many losses runs with ever fewer neighbors, until only the job that causes the crashes gains losses.
  */
-import type { StoredJob } from '#common/recipes/queue.js';
+import type { StoredJob } from '../../../common/recipes/queue.ts';
 
 /** Each lost consumer after the first divides the number of jobs that run together with a job by this factor. */
 const SUSPECTS_DIVISOR = 4;

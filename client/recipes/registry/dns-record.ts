@@ -1,11 +1,11 @@
 /** The record that CoreDNS's etcd plugin reads for a ready instance. */
-import type { ChangeSignal } from '../../calls/change-signal.js';
-import type { LeaseId } from '../../core/ids.js';
-import { invalid } from '../../core/numbers.js';
-import { checkOptions } from '../../core/option-names.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { FollowedRange, Worker } from '../workers/worker.js';
-import { parseHostAndPort } from './address.js';
+import type { ChangeSignal } from '../../calls/change-signal.ts';
+import type { LeaseId } from '../../core/ids.ts';
+import { invalid } from '../../core/numbers.ts';
+import { checkOptions } from '../../core/option-names.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { FollowedRange, Worker } from '../workers/worker.ts';
+import { parseHostAndPort } from './address.ts';
 
 export interface DnsRecord {
   readonly key: string;

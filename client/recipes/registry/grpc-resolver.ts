@@ -1,8 +1,8 @@
 /** A name resolver for the application's own copy of `@grpc/grpc-js`, which is typed structurally and never imported. */
-import { invalidArgument, messageOf } from '../../core/quorate-error.js';
-import { parseHostAndPort } from './address.js';
-import type { Registry } from './registry.js';
-import { ROUND_ROBIN, serviceConfigOf } from './service-config.js';
+import { invalidArgument, messageOf } from '../../core/quorate-error.ts';
+import { parseHostAndPort } from './address.ts';
+import type { Registry } from './registry.ts';
+import { ROUND_ROBIN, serviceConfigOf } from './service-config.ts';
 
 /** The module `@grpc/grpc-js`, version 1.14 or later. */
 export interface GrpcModule {

@@ -2,14 +2,19 @@
  * Follows the instances of a service. After an outage, a caller can reconnect before the healthy instances have
  * registered again, so the mirror retains the expired instances for one TTL, or until new instances replace them.
  */
-import { type InstanceRecord, servicePrefix, toInstanceRecord, ttlOfInstance } from '#common/recipes/registry.js';
-import type { StandardSchema } from '../../api/standard-schema.js';
-import type { WatchBatch } from '../../api/watch.js';
-import type { Revision } from '../../core/ids.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { Mirror, type MirrorChange } from '../data/mirror.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
+import {
+  type InstanceRecord,
+  servicePrefix,
+  toInstanceRecord,
+  ttlOfInstance,
+} from '../../../common/recipes/registry.ts';
+import type { StandardSchema } from '../../api/standard-schema.ts';
+import type { WatchBatch } from '../../api/watch.ts';
+import type { Revision } from '../../core/ids.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { Mirror, type MirrorChange } from '../data/mirror.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
 
 interface Stored {
   readonly record: InstanceRecord;

@@ -1,24 +1,29 @@
 /** Keeps the key of one service instance, and its DNS record, equal to the instance's state. */
-import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from '#common/recipes/registry.js';
-import { cmp, del, put } from '../../api/txn.js';
-import { stringifyForSchema } from '../../api/json-loss.js';
-import { orInvalid } from '../../api/typed-values.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { ChangeSignal } from '../../calls/change-signal.js';
-import { pause, withTimeout } from '../../calls/waiting.js';
-import { revision } from '../../core/ids.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
-import type { DisconnectOptions } from '../../core/disconnect-options.js';
-import { checkMs, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, usableOptions } from '../../core/option-names.js';
-import type { OutageOptions } from '../../core/outage-options.js';
-import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
-import { randomId } from '../../lib/random.js';
-import { reportCaught } from '../../lib/callback-observer.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { checkName, runWorker, type Worker, type WorkDeps } from '../workers/worker.js';
-import { type DnsRecord, dnsRecordOf, dnsWrites, followDns, type KeyCopies, type Write } from './dns-record.js';
-import { checkFunction } from '../runtime/arguments.js';
+import {
+  decodeOwnership,
+  instanceKey,
+  type InstanceState,
+  RECORD_BYTES_MAX,
+} from '../../../common/recipes/registry.ts';
+import { cmp, del, put } from '../../api/txn.ts';
+import { stringifyForSchema } from '../../api/json-loss.ts';
+import { orInvalid } from '../../api/typed-values.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { ChangeSignal } from '../../calls/change-signal.ts';
+import { pause, withTimeout } from '../../calls/waiting.ts';
+import { revision } from '../../core/ids.ts';
+import { describeTimeouts } from '../../calls/timeout-errors.ts';
+import type { DisconnectOptions } from '../../core/disconnect-options.ts';
+import { checkMs, invalid } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf, usableOptions } from '../../core/option-names.ts';
+import type { OutageOptions } from '../../core/outage-options.ts';
+import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.ts';
+import { randomId } from '../../lib/random.ts';
+import { reportCaught } from '../../lib/callback-observer.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { checkName, runWorker, type Worker, type WorkDeps } from '../workers/worker.ts';
+import { type DnsRecord, dnsRecordOf, dnsWrites, followDns, type KeyCopies, type Write } from './dns-record.ts';
+import { checkFunction } from '../runtime/arguments.ts';
 
 /** Options of {@link Registry.register}. `timeout` (default: none) and `signal` apply to the first registration. */
 export interface RegisterOptions extends CallOptions, DisconnectOptions, OutageOptions {

@@ -1,19 +1,19 @@
 import { createHash } from 'node:crypto';
-import type { InstanceState } from '#common/recipes/registry.js';
-import { closableIterator } from '../../api/closable-iterator.js';
-import { traceWork } from '../../api/tracing.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { ChangeSignal } from '../../calls/change-signal.js';
-import { withTimeout } from '../../calls/waiting.js';
-import { invalid } from '../../core/numbers.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
-import type { PlainOptions } from '../../core/plain-options.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { InstanceMirror, STALE_CHECK_MS } from './instance-mirror.js';
-import { type RegisterOptions, Registration } from './registration.js';
-import { checkName, type WorkDeps } from '../workers/worker.js';
+import type { InstanceState } from '../../../common/recipes/registry.ts';
+import { closableIterator } from '../../api/closable-iterator.ts';
+import { traceWork } from '../../api/tracing.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { ChangeSignal } from '../../calls/change-signal.ts';
+import { withTimeout } from '../../calls/waiting.ts';
+import { invalid } from '../../core/numbers.ts';
+import { describeTimeouts } from '../../calls/timeout-errors.ts';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.ts';
+import type { PlainOptions } from '../../core/plain-options.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { InstanceMirror, STALE_CHECK_MS } from './instance-mirror.ts';
+import { type RegisterOptions, Registration } from './registration.ts';
+import { checkName, type WorkDeps } from '../workers/worker.ts';
 
 /** A registered instance of a service. */
 export interface Instance {

@@ -1,11 +1,11 @@
 /** Paces the requests for one queue of outcomes. A failed request is neither logged nor repeated. */
-import type { WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
-import { OUTCOMES_MAX } from '#common/work-outcomes.js';
-import type { AdminRpc } from '../../admin/rpc.js';
-import type { ClientState } from '../../calls/caller.js';
-import type { Clock } from '../../lib/clock.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { REPORT_SERVICE } from '../../wire/report-wire.js';
+import type { WorkOutcome } from '../../../proto/gen/quorate/v1/report.ts';
+import { OUTCOMES_MAX } from '../../../common/work-outcomes.ts';
+import type { AdminRpc } from '../../admin/rpc.ts';
+import type { ClientState } from '../../calls/caller.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { REPORT_SERVICE } from '../../wire/report-wire.ts';
 
 export interface ReportSenderDeps {
   readonly rpc: Pick<AdminRpc, 'write'>;

@@ -3,19 +3,19 @@
  * diagnosis, so neither work nor `close` waits for it. Healthy work reports only its returned terms. They have their own
  * queue and requests, so that they neither displace nor delay a failure.
  */
-import type { WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
-import { shortClientName } from '#common/client-name.js';
+import type { WorkOutcome } from '../../../proto/gen/quorate/v1/report.ts';
+import { shortClientName } from '../../../common/client-name.ts';
 import {
   OUTCOME_NAME_BYTES_MAX,
   OUTCOME_TEXT_LENGTH_MAX,
   type OutcomeKind,
   OUTCOMES_MAX,
-} from '#common/work-outcomes.js';
-import { UINT32_MAX } from '../../core/numbers.js';
-import { messageOf } from '../../core/quorate-error.js';
-import { BoundedMap } from '../../lib/bounded-map.js';
-import type { Timer } from '../../lib/clock.js';
-import { ReportSender, type ReportSenderDeps } from './report-sender.js';
+} from '../../../common/work-outcomes.ts';
+import { UINT32_MAX } from '../../core/numbers.ts';
+import { messageOf } from '../../core/quorate-error.ts';
+import { BoundedMap } from '../../lib/bounded-map.ts';
+import type { Timer } from '../../lib/clock.ts';
+import { ReportSender, type ReportSenderDeps } from './report-sender.ts';
 
 export interface WorkReportsDeps extends ReportSenderDeps {
   readonly instance: string;

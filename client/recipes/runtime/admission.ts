@@ -2,19 +2,19 @@
  * Limits the lock calls that wait for the cluster's first response, and queues further calls in call order. Releases and
  * the writes of holders therefore never wait behind many new requests, and a call that is dropped has done no work.
  */
-import type { CallOptions } from '../../calls/caller.js';
-import { Deadlines } from '../../calls/deadlines.js';
-import type { DroppedCalls } from '../../calls/dropped-calls.js';
-import { WAITING_MAX } from '../../calls/pending-calls.js';
-import { canceled } from '../../calls/waiting.js';
-import { checkObject } from '../../core/argument-types.js';
-import { checkCapacity } from '../../core/capacity.js';
-import { WheelEntry } from '../../core/deadline-wheel.js';
-import { type LoadControl, type LoadKind, SESSION_WINDOW } from '../../core/load-control.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import type { Clock } from '../../lib/clock.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { Queue } from '../../lib/queue.js';
+import type { CallOptions } from '../../calls/caller.ts';
+import { Deadlines } from '../../calls/deadlines.ts';
+import type { DroppedCalls } from '../../calls/dropped-calls.ts';
+import { WAITING_MAX } from '../../calls/pending-calls.ts';
+import { canceled } from '../../calls/waiting.ts';
+import { checkObject } from '../../core/argument-types.ts';
+import { checkCapacity } from '../../core/capacity.ts';
+import { WheelEntry } from '../../core/deadline-wheel.ts';
+import { type LoadControl, type LoadKind, SESSION_WINDOW } from '../../core/load-control.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { Queue } from '../../lib/queue.ts';
 
 const FACTS = { outcome: 'notApplied', retryable: true, timeoutReason: 'unreachable' } as const;
 const LATE_DETAIL = 'the request was not sent, because the cluster has not responded to earlier lock requests';
@@ -33,12 +33,11 @@ interface AdmissionDeps {
 class Waiter extends WheelEntry {
   /** Undefined once the call is admitted or rejected. */
   settle: ((end: End) => void) | undefined;
+  readonly startedAt: number;
 
-  constructor(
-    readonly startedAt: number,
-    deadlineAt: number,
-  ) {
+  constructor(startedAt: number, deadlineAt: number) {
     super();
+    this.startedAt = startedAt;
     this.deadlineAt = deadlineAt;
   }
 }

@@ -1,5 +1,5 @@
 /** Checks of the arguments that several recipes take. */
-import { invalid } from '../../core/numbers.js';
+import { invalid } from '../../core/numbers.ts';
 
 export function checkFunction(what: string, value: unknown): void {
   if (typeof value !== 'function') throw invalid(`${what} must be a function`, value);

@@ -1,10 +1,10 @@
 /** Removes abandoned locks and keys from a lease. They would not expire, because other work may renew the lease forever. */
-import type { Lease } from '../../api/lease.js';
-import { pause } from '../../calls/waiting.js';
-import { optionalPauseMs } from '../../core/backoff.js';
-import { isQuorateError, messageOf } from '../../core/quorate-error.js';
-import { type Logger, warnEveryMinute } from '../../lib/logger.js';
-import type { RetryDeps } from './retry.js';
+import type { Lease } from '../../api/lease.ts';
+import { pause } from '../../calls/waiting.ts';
+import { optionalPauseMs } from '../../core/backoff.ts';
+import { isQuorateError, messageOf } from '../../core/quorate-error.ts';
+import { type Logger, warnEveryMinute } from '../../lib/logger.ts';
+import type { RetryDeps } from './retry.ts';
 
 export interface CleanupDeps extends RetryDeps {
   readonly logger?: Pick<Logger, 'warn'>;

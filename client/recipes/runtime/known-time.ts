@@ -1,6 +1,6 @@
-import type { CallOptions } from '../../calls/caller.js';
-import { QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
-import type { RecipeDeps } from './recipe-deps.js';
+import type { CallOptions } from '../../calls/caller.ts';
+import { QuorateError, unsupportedByEtcd } from '../../core/quorate-error.ts';
+import type { RecipeDeps } from './recipe-deps.ts';
 
 /** Returns the cluster's quorum clock. Throws UNAVAILABLE if no member has sent it yet. */
 export function knownTime({ memberTime }: RecipeDeps): number {

@@ -3,16 +3,16 @@
  * locks with the same terms share one lease. An unused lease is revoked after a while, and a lost
  * lease at once. Locks with a lock-delay get leases of their own, because the delay can postpone a revocation.
  */
-import { type Lease, type Leases, POOLED, type PooledLease } from '../../api/lease.js';
-import { withTimeout } from '../../calls/waiting.js';
-import type { LeaseId } from '../../core/ids.js';
-import { grantOptionsOf, type LeaseTerms } from '../../core/lease-terms.js';
-import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
-import type { Timer } from '../../lib/clock.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { randomLeaseId } from '../../wire/lease-wire.js';
-import { retryCleanup } from './cleanup.js';
-import { type RetryDeps, withRetries } from './retry.js';
+import { type Lease, type Leases, POOLED, type PooledLease } from '../../api/lease.ts';
+import { withTimeout } from '../../calls/waiting.ts';
+import type { LeaseId } from '../../core/ids.ts';
+import { grantOptionsOf, type LeaseTerms } from '../../core/lease-terms.ts';
+import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.ts';
+import type { Timer } from '../../lib/clock.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { randomLeaseId } from '../../wire/lease-wire.ts';
+import { retryCleanup } from './cleanup.ts';
+import { type RetryDeps, withRetries } from './retry.ts';
 
 /** The maximum number of locks per shared lease. It stays below the cluster's limit of 1,000. */
 const USERS_MAX = 900;

@@ -1,10 +1,10 @@
-import type { Watch, WatchBatch } from '../../api/watch.js';
-import { canceled, withLinkedSignal } from '../../calls/waiting.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import type { KeyRange } from '../../wire/key-range.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { RecipeDeps } from './recipe-deps.js';
-import type { CallOptions } from '../../calls/caller.js';
+import type { Watch, WatchBatch } from '../../api/watch.ts';
+import { canceled, withLinkedSignal } from '../../calls/waiting.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { KeyRange } from '../../wire/key-range.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { RecipeDeps } from './recipe-deps.ts';
+import type { CallOptions } from '../../calls/caller.ts';
 
 /** A local copy of a key range that a worker keeps current. */
 export type RangeCopy = Pick<RangeMirror, 'keys' | 'isKnown' | 'apply'>;

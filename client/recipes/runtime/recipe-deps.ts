@@ -1,8 +1,8 @@
-import type { Kv } from '../../api/kv.js';
-import type { Txn } from '../../api/txn.js';
-import type { OpenWatch } from '../../api/watch.js';
-import type { LoggerDeps } from '../../lib/logger.js';
-import type { SharedLeaseDeps } from './under-lease.js';
+import type { Kv } from '../../api/kv.ts';
+import type { Txn } from '../../api/txn.ts';
+import type { OpenWatch } from '../../api/watch.ts';
+import type { LoggerDeps } from '../../lib/logger.ts';
+import type { SharedLeaseDeps } from './under-lease.ts';
 
 /** The parts of the client that the recipes built on keys depend on. */
 export interface RecipeDeps extends SharedLeaseDeps, LoggerDeps {

@@ -1,11 +1,11 @@
 /** Retries idempotent requests through an outage of any length. Each attempt has its own timeout. */
-import { retryLoop } from '../../calls/retry-loop.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { BACKOFF_CAP_MS, backoffMs } from '../../core/backoff.js';
-import type { ErrorCode } from '../../core/error-code.js';
-import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Random } from '../../lib/random.js';
+import { retryLoop } from '../../calls/retry-loop.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { BACKOFF_CAP_MS, backoffMs } from '../../core/backoff.ts';
+import type { ErrorCode } from '../../core/error-code.ts';
+import { isUnavailable, QuorateError } from '../../core/quorate-error.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Random } from '../../lib/random.ts';
 
 export interface RetryDeps {
   readonly clock: Clock;

@@ -1,13 +1,13 @@
 /** Runs work that is valid only while a lease is alive. */
-import type { Lease } from '../../api/lease.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { retryLoop } from '../../calls/retry-loop.js';
-import type { FailureSource } from '../../calls/timeout-errors.js';
-import { withLinkedSignal } from '../../calls/waiting.js';
-import type { LeaseTerms } from '../../core/lease-terms.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { LeasePool, LeaseUse, TakeOptions } from './lease-pool.js';
-import type { RetryDeps } from './retry.js';
+import type { Lease } from '../../api/lease.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { retryLoop } from '../../calls/retry-loop.ts';
+import type { FailureSource } from '../../calls/timeout-errors.ts';
+import { withLinkedSignal } from '../../calls/waiting.ts';
+import type { LeaseTerms } from '../../core/lease-terms.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { LeasePool, LeaseUse, TakeOptions } from './lease-pool.ts';
+import type { RetryDeps } from './retry.ts';
 
 /**
  * Runs `work` with a signal that aborts when `signal` does or the lease ends. A lease's end throws LEASE_LOST. A caller

@@ -1,8 +1,8 @@
 /** How the keys of a work set become items, for its workers and for the readers of their status. */
 import { isUtf8 } from 'node:buffer';
-import type { TypedValues } from '../../api/typed-values.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import type { KeyValue } from '../../wire/key-value.js';
+import type { TypedValues } from '../../api/typed-values.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
 
 /** An error names the start of a long key. */
 const SHOWN_KEY_LENGTH = 60;

@@ -1,15 +1,22 @@
 /** Reads the state of a work set's items from its keys. */
-import { decodeFailure, decodeWorker, FAILURES, type ItemFailure, OWNERS, WORKERS } from '#common/recipes/sets.js';
-import { itemId } from '#common/platform/item-id.js';
-import { hasError, itemState } from '#common/recipes/item-state.js';
-import { workSetPrefix } from '#common/recipes/work-sets.js';
-import { get } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft } from '../../calls/waiting.js';
-import { messageOf, QuorateError } from '../../core/quorate-error.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { decodeItem, type ItemSettings, tooLargeText } from './item-settings.js';
+import {
+  decodeFailure,
+  decodeWorker,
+  FAILURES,
+  type ItemFailure,
+  OWNERS,
+  WORKERS,
+} from '../../../common/recipes/sets.ts';
+import { itemId } from '../../../common/platform/item-id.ts';
+import { hasError, itemState } from '../../../common/recipes/item-state.ts';
+import { workSetPrefix } from '../../../common/recipes/work-sets.ts';
+import { get } from '../../api/txn.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { timeLeft } from '../../calls/waiting.ts';
+import { messageOf, QuorateError } from '../../core/quorate-error.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { decodeItem, type ItemSettings, tooLargeText } from './item-settings.ts';
 
 /** The state of one item of a work set. */
 export interface ItemStatus {

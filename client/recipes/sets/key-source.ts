@@ -1,15 +1,15 @@
 /** The keys under a prefix as the items of a work set. Only the owner of an item decodes its value. */
 import { createHash } from 'node:crypto';
-import { itemId } from '#common/platform/item-id.js';
-import type { WatchBatch } from '../../api/watch.js';
-import { pause } from '../../calls/waiting.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { RangeCopy } from '../runtime/range-mirror.js';
-import type { Worker } from '../workers/worker.js';
-import type { Assignment } from '../workers/assignment.js';
-import type { ItemSource } from './engine/item-source.js';
-import { type ItemSettings, tooLargeText } from './item-settings.js';
-import { OldestKeys } from './oldest-keys.js';
+import { itemId } from '../../../common/platform/item-id.ts';
+import type { WatchBatch } from '../../api/watch.ts';
+import { pause } from '../../calls/waiting.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { RangeCopy } from '../runtime/range-mirror.ts';
+import type { Worker } from '../workers/worker.ts';
+import type { Assignment } from '../workers/assignment.ts';
+import type { ItemSource } from './engine/item-source.ts';
+import { type ItemSettings, tooLargeText } from './item-settings.ts';
+import { OldestKeys } from './oldest-keys.ts';
 
 /** The minimum time between two reads of a prefix that exceeds its limits. */
 const RELOAD_MS = 30_000;

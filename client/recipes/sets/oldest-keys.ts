@@ -1,6 +1,6 @@
 /** Selects the items of a work set that exceeds its limits. The result depends on the keys, and not on their order of arrival. */
-import { SortedList } from '../../lib/sorted-list.js';
-import type { KeyValue } from '../../wire/key-value.js';
+import { SortedList } from '../../lib/sorted-list.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
 
 interface Limits {
   readonly maxKeys: number;

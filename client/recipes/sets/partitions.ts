@@ -1,14 +1,14 @@
 /** Splits numbered partitions over workers. The workers of `../sets` share them. */
-import { partitionsPrefix } from '#common/recipes/partitions.js';
-import { PARTITIONS_MAX } from '#common/recipes/sets.js';
-import { checkInteger } from '../../core/numbers.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import { checkFunction } from '../runtime/arguments.js';
-import { checkName, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.js';
-import type { Assignment } from '../workers/assignment.js';
-import type { ItemSource, SetSpec } from './engine/item-source.js';
-import { PARTITION_POLICY } from './engine/set-policy.js';
-import { runSetWorker } from './engine/set-worker.js';
+import { partitionsPrefix } from '../../../common/recipes/partitions.ts';
+import { PARTITIONS_MAX } from '../../../common/recipes/sets.ts';
+import { checkInteger } from '../../core/numbers.ts';
+import { checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { checkFunction } from '../runtime/arguments.ts';
+import { checkName, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.ts';
+import type { Assignment } from '../workers/assignment.ts';
+import type { ItemSource, SetSpec } from './engine/item-source.ts';
+import { PARTITION_POLICY } from './engine/set-policy.ts';
+import { runSetWorker } from './engine/set-worker.ts';
 
 /** One run of a partition. Both of its signals abort when a handover begins, the partition is lost, or the run fails. */
 export interface Partition extends Assignment {

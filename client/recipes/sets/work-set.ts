@@ -1,24 +1,24 @@
 /** Runs one callback for each key under a prefix. The workers of `../sets` share the keys. */
-import { keyOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
-import type { StandardSchema } from '../../api/standard-schema.js';
-import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
-import type { CallOptions } from '../../calls/caller.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { checkInteger, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument } from '../../core/quorate-error.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { MIRROR_LIMITS } from '../data/mirror.js';
-import { checkFunction } from '../runtime/arguments.js';
-import { checkName, WORKER_OPTIONS, type WorkDeps, type WorkerOptions } from '../workers/worker.js';
-import type { Assignment } from '../workers/assignment.js';
-import { fenceNameOf } from '../workers/fence-name.js';
-import type { SetSpec } from './engine/item-source.js';
-import { WORK_SET_POLICY } from './engine/set-policy.js';
-import { runSetWorker } from './engine/set-worker.js';
-import { decodeItem, type ItemSettings } from './item-settings.js';
-import { type ItemStatus, readStatus, readStatuses } from './item-status.js';
-import { KeySource } from './key-source.js';
+import { keyOfItemId, workSetPrefix } from '../../../common/recipes/work-sets.ts';
+import type { StandardSchema } from '../../api/standard-schema.ts';
+import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import { describeTimeouts } from '../../calls/timeout-errors.ts';
+import { checkInteger, invalid } from '../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import { invalidArgument } from '../../core/quorate-error.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import { MIRROR_LIMITS } from '../data/mirror.ts';
+import { checkFunction } from '../runtime/arguments.ts';
+import { checkName, WORKER_OPTIONS, type WorkDeps, type WorkerOptions } from '../workers/worker.ts';
+import type { Assignment } from '../workers/assignment.ts';
+import { fenceNameOf } from '../workers/fence-name.ts';
+import type { SetSpec } from './engine/item-source.ts';
+import { WORK_SET_POLICY } from './engine/set-policy.ts';
+import { runSetWorker } from './engine/set-worker.ts';
+import { decodeItem, type ItemSettings } from './item-settings.ts';
+import { type ItemStatus, readStatus, readStatuses } from './item-status.ts';
+import { KeySource } from './key-source.ts';
 
 /** Options of {@link workSet}. */
 export interface WorkSetOptions<Value> {

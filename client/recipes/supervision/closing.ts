@@ -1,13 +1,13 @@
 /** The effects of `client.close` that depend on what a running callback awaits. See contributing/recipe-contract.md. */
 import { AsyncResource } from 'node:async_hooks';
-import type { Caller } from '../../calls/caller.js';
-import { waitAtMost } from '../../calls/waiting.js';
-import { usableOptions } from '../../core/option-names.js';
-import { tracePerHandler } from './async-stack.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { hasExpired, isRecordable, type RunningTasks, type Task } from './running-tasks.js';
-import { stopReason } from './stopping.js';
+import type { Caller } from '../../calls/caller.ts';
+import { waitAtMost } from '../../calls/waiting.ts';
+import { usableOptions } from '../../core/option-names.ts';
+import { tracePerHandler } from './async-stack.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { hasExpired, isRecordable, type RunningTasks, type Task } from './running-tasks.ts';
+import { stopReason } from './stopping.ts';
 
 /** A callback may start to await a promise at any time, and no event reports that. */
 const CHECK_MS = { closing: 20, closed: 1_000 } as const;

@@ -1,6 +1,6 @@
-import type { Lease } from '../../api/lease.js';
-import type { Timer } from '../../lib/clock.js';
-import type { SupervisorDeps } from './owned.js';
+import type { Lease } from '../../api/lease.ts';
+import type { Timer } from '../../lib/clock.ts';
+import type { SupervisorDeps } from './owned.ts';
 
 /** With `outageGrace`, the client's state is sampled this many times within the limit, to measure short outages. */
 const SAMPLES = 10;

@@ -1,14 +1,14 @@
 /** Recognizes the errors with which an outage, a pause or a lost lock, rather than a fault of the work, ends a callback. */
-import type { Lease } from '../../api/lease.js';
-import type { ClientState } from '../../calls/caller.js';
-import { type Origin, originOf } from '../../core/error-origin.js';
-import { withCauses } from '../../core/lock-loss.js';
-import { isInGrace } from '../../core/outage-options.js';
-import { isQuorateError, isUnavailable } from '../../core/quorate-error.js';
-import { isStaleClaim } from '../../core/sql-state.js';
-import type { Cause } from '../../core/work-fate.js';
-import type { Clock } from '../../lib/clock.js';
-import type { PauseMonitor } from './pause-monitor.js';
+import type { Lease } from '../../api/lease.ts';
+import type { ClientState } from '../../calls/caller.ts';
+import { type Origin, originOf } from '../../core/error-origin.ts';
+import { withCauses } from '../../core/lock-loss.ts';
+import { isInGrace } from '../../core/outage-options.ts';
+import { isQuorateError, isUnavailable } from '../../core/quorate-error.ts';
+import { isStaleClaim } from '../../core/sql-state.ts';
+import type { Cause } from '../../core/work-fate.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { PauseMonitor } from './pause-monitor.ts';
 
 interface CauseDeps {
   readonly clock: Clock;

@@ -1,6 +1,6 @@
 /** Records work whose callback has returned as its owner, even if an outage then ends the lease. */
-import type { Lease } from '../../api/lease.js';
-import type { Ownership } from '../../api/txn.js';
+import type { Lease } from '../../api/lease.ts';
+import type { Ownership } from '../../api/txn.ts';
 
 /**
  * Calls `record`, and `recordLate` if that fails after an outage has ended `lease`. The revocation of the lease waits for

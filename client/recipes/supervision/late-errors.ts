@@ -1,8 +1,8 @@
 /** Reports the error of a callback whose lock, term, job or partition has ended, so that no caller receives the error. */
-import { isLockLost, withCauses } from '../../core/lock-loss.js';
-import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.js';
-import { reportCaught } from '../../lib/callback-observer.js';
-import type { Logger } from '../../lib/logger.js';
+import { isLockLost, withCauses } from '../../core/lock-loss.ts';
+import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.ts';
+import { reportCaught } from '../../lib/callback-observer.ts';
+import type { Logger } from '../../lib/logger.ts';
 
 /** A lost lock, a closed client and an aborted signal are the usual ways to stop, and get the level `debug`. */
 export function logLateError(logger: Logger, source: string, error: unknown): void {

@@ -3,9 +3,9 @@
  * use what they protect, so they are a reason to restart the process. Callbacks without a limit create no async context.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Clock } from '../../lib/clock.js';
-import { peekAborted } from '../../lib/seen-aborts.js';
-import type { RegistryDeps, UnfinishedCallbacks } from './unfinished-callbacks.js';
+import type { Clock } from '../../lib/clock.ts';
+import { peekAborted } from '../../lib/seen-aborts.ts';
+import type { RegistryDeps, UnfinishedCallbacks } from './unfinished-callbacks.ts';
 
 interface NestedDeps extends RegistryDeps {
   readonly tasks: { readonly unfinished: UnfinishedCallbacks };

@@ -1,6 +1,6 @@
-import { originOf, withOrigin } from '../../core/error-origin.js';
-import { type ErrorFacts, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { fromCallback } from '../../calls/timeout-errors.js';
+import { originOf, withOrigin } from '../../core/error-origin.ts';
+import { type ErrorFacts, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import { fromCallback } from '../../calls/timeout-errors.ts';
 
 /**
  * Returns the error to report for a call that may have had effects, because its callback has started.

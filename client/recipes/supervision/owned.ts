@@ -1,12 +1,12 @@
 /** The arguments of `supervise`: the ownership of a recipe's callback, and the callback's limits. */
-import type { Lease } from '../../api/lease.js';
-import type { OwnershipEvent } from '../../core/callback-fate.js';
-import type { Cause } from '../../core/work-fate.js';
-import type { Traced } from './callback-trace.js';
-import type { NestedLock } from './nested-locks.js';
-import type { RunningTasks, Task } from './running-tasks.js';
-import type { CallbackReport, WorkReports } from '../reports/work-reports.js';
-import type { RegistryDeps } from './unfinished-callbacks.js';
+import type { Lease } from '../../api/lease.ts';
+import type { OwnershipEvent } from '../../core/callback-fate.ts';
+import type { Cause } from '../../core/work-fate.ts';
+import type { Traced } from './callback-trace.ts';
+import type { NestedLock } from './nested-locks.ts';
+import type { RunningTasks, Task } from './running-tasks.ts';
+import type { CallbackReport, WorkReports } from '../reports/work-reports.ts';
+import type { RegistryDeps } from './unfinished-callbacks.ts';
 
 export interface SupervisorDeps extends RegistryDeps {
   readonly tasks: RunningTasks;

@@ -2,8 +2,8 @@
  * Detects the pauses of this process while callbacks run: a blocked event loop, garbage collection or SIGSTOP. Node.js runs
  * overdue timers before it reads its sockets, so a pause can make a call to a healthy cluster time out.
  */
-import type { CallTimeout } from '../../core/error-origin.js';
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { CallTimeout } from '../../core/error-origin.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
 
 const SAMPLE_MS = 250;
 /** A shorter gap between two samples is the ordinary load of a busy process. */

@@ -1,6 +1,6 @@
-import { backoffDelayMs } from '../../core/backoff.js';
-import { retryAfterMsOf } from '../../core/retry-after.js';
-import type { Random } from '../../lib/random.js';
+import { backoffDelayMs } from '../../core/backoff.ts';
+import { retryAfterMsOf } from '../../core/retry-after.ts';
+import type { Random } from '../../lib/random.ts';
 
 export const RESTART_DELAY_MS_MIN = 1_000;
 export const RESTART_DELAY_MS_MAX = 30_000;

@@ -1,13 +1,13 @@
 /** Tracks a client's running callbacks and workers, so that `client.close` can stop them and wait for them. */
-import { CallContext } from '../../api/call-context.js';
-import { canceled } from '../../calls/waiting.js';
-import { QuorateError } from '../../core/quorate-error.js';
-import { awaitingCallSites } from './async-stack.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { PauseMonitor } from './pause-monitor.js';
-import { stopReason } from './stopping.js';
-import { StopTimeouts } from './stop-timeouts.js';
-import { UnfinishedCallbacks } from './unfinished-callbacks.js';
+import { CallContext } from '../../api/call-context.ts';
+import { canceled } from '../../calls/waiting.ts';
+import { QuorateError } from '../../core/quorate-error.ts';
+import { awaitingCallSites } from './async-stack.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { PauseMonitor } from './pause-monitor.ts';
+import { stopReason } from './stopping.ts';
+import { StopTimeouts } from './stop-timeouts.ts';
+import { UnfinishedCallbacks } from './unfinished-callbacks.ts';
 
 /** A callback of the application, or a worker or schedule that starts such callbacks. */
 export interface Task {

@@ -1,4 +1,4 @@
-import type { Logger } from '../../lib/logger.js';
+import type { Logger } from '../../lib/logger.ts';
 
 /** The finite values of `stopTimeout` that the application has set for its running callbacks. */
 export class StopTimeouts {

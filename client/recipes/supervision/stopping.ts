@@ -1,5 +1,5 @@
 /** The signals and reasons of a graceful stop. */
-import { QuorateError } from '../../core/quorate-error.js';
+import { QuorateError } from '../../core/quorate-error.ts';
 
 /** Returns the reason for a `stopSignal`. Its outcome is `unknown`, because it interrupts a running callback. */
 export function stopReason(detail: string): QuorateError {

@@ -1,5 +1,5 @@
 /** Runs a callback of the application under its ownership. `core/callback-fate.ts` decides, and this file performs the effects. */
-import { onProgress } from '../../api/progress.js';
+import { onProgress } from '../../api/progress.ts';
 import {
   type CallbackEvent,
   type Effect,
@@ -7,21 +7,21 @@ import {
   type Phase,
   type Policy,
   step,
-} from '../../core/callback-fate.js';
-import { nextSerial } from '../../core/error-origin.js';
-import { withCauses } from '../../core/lock-loss.js';
-import { retryAfterMsOf } from '../../core/retry-after.js';
-import { type Cause, type ErrorFate, fateOf, retryAfterFateOf } from '../../core/work-fate.js';
-import { type Logger, warnOnce } from '../../lib/logger.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { markSeen, observeReads, peekAborted, wasSeen } from '../../lib/seen-aborts.js';
-import { type CallbackTracer, traceCallback } from './callback-trace.js';
-import { Deadline } from './deadline.js';
-import { carriedCauses } from './error-causes.js';
-import { NestedLocks } from './nested-locks.js';
-import { markExpired } from './running-tasks.js';
-import { outlastGrace } from '../runtime/under-lease.js';
-import { hasLimit, type Limits, type Owned, type Stall, type Startable } from './owned.js';
+} from '../../core/callback-fate.ts';
+import { nextSerial } from '../../core/error-origin.ts';
+import { withCauses } from '../../core/lock-loss.ts';
+import { retryAfterMsOf } from '../../core/retry-after.ts';
+import { type Cause, type ErrorFate, fateOf, retryAfterFateOf } from '../../core/work-fate.ts';
+import { type Logger, warnOnce } from '../../lib/logger.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import { markSeen, observeReads, peekAborted, wasSeen } from '../../lib/seen-aborts.ts';
+import { type CallbackTracer, traceCallback } from './callback-trace.ts';
+import { Deadline } from './deadline.ts';
+import { carriedCauses } from './error-causes.ts';
+import { NestedLocks } from './nested-locks.ts';
+import { markExpired } from './running-tasks.ts';
+import { outlastGrace } from '../runtime/under-lease.ts';
+import { hasLimit, type Limits, type Owned, type Stall, type Startable } from './owned.ts';
 
 /** How long a callback may run after the loss of its ownership before that is an overrun. */
 export const OVERRUN_MS = 5_000;

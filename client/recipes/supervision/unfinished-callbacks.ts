@@ -2,11 +2,11 @@
  * The registry of a client's unfinished callbacks. It keeps the process from running work beside its own earlier callback,
  * counts the callbacks that have outlived their ownership, and decides `isLive`.
  */
-import type { Lease } from '../../api/lease.js';
-import type { ClientState } from '../../calls/caller.js';
-import { type TimeLeft, waitAtMost, withTimeout } from '../../calls/waiting.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
+import type { Lease } from '../../api/lease.ts';
+import type { ClientState } from '../../calls/caller.ts';
+import { type TimeLeft, waitAtMost, withTimeout } from '../../calls/waiting.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
 
 /** How long work waits for an earlier callback, which may never return. */
 const EARLIER_CALLBACK_MS_MAX = 30_000;

@@ -1,14 +1,14 @@
-import type { Lease } from '../../api/lease.js';
-import type { CallOptions } from '../../calls/caller.js';
-import type { OwnershipEvent } from '../../core/callback-fate.js';
-import { defineHolder } from '../../core/holder.js';
-import { stillHeld } from '../../core/lock-loss.js';
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { Guard } from '../../wire/txn-wire.js';
-import { lost, type Worker } from './worker.js';
-import { withUnknownOutcome } from '../supervision/outcome.js';
-import { LazyAbortController } from '../supervision/stopping.js';
-import { whenConfirmed } from '../runtime/under-lease.js';
+import type { Lease } from '../../api/lease.ts';
+import type { CallOptions } from '../../calls/caller.ts';
+import type { OwnershipEvent } from '../../core/callback-fate.ts';
+import { defineHolder } from '../../core/holder.ts';
+import { stillHeld } from '../../core/lock-loss.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { Guard } from '../../wire/txn-wire.ts';
+import { lost, type Worker } from './worker.ts';
+import { withUnknownOutcome } from '../supervision/outcome.ts';
+import { LazyAbortController } from '../supervision/stopping.ts';
+import { whenConfirmed } from '../runtime/under-lease.ts';
 
 /** A partition or job that this process has been given. It works with `txn.require`, `fence` and `fenced`, like a lock. */
 export class Assignment {

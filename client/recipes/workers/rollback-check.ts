@@ -2,13 +2,13 @@
  * Detects that a cluster on restored volumes lacks changes that a worker has received. A watch cannot detect that once
  * the revision has passed its position again.
  */
-import { isQuorateError } from '../../core/quorate-error.js';
-import type { Revision } from '../../core/ids.js';
-import type { KeyRange } from '../../wire/key-range.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import type { RangeCopy } from '../runtime/range-mirror.js';
-import type { RecipeDeps } from '../runtime/recipe-deps.js';
-import { isTransient, withRetries } from '../runtime/retry.js';
+import { isQuorateError } from '../../core/quorate-error.ts';
+import type { Revision } from '../../core/ids.ts';
+import type { KeyRange } from '../../wire/key-range.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
+import type { RangeCopy } from '../runtime/range-mirror.ts';
+import type { RecipeDeps } from '../runtime/recipe-deps.ts';
+import { isTransient, withRetries } from '../runtime/retry.ts';
 
 /**
  * Resolves with true if the cluster's `range` at `revision` differs from `copy`, which must be at that revision now. A

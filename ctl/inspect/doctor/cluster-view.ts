@@ -1,10 +1,10 @@
 /** The data that the doctor's checks analyze: the state of a cluster at one moment, as each member reports it. */
-import type { ClusterEvent, MemberReport, MemberStatus } from '@quorate/client';
-import type { Deadlock } from '../deadlocks.js';
-import type { Queue } from '../grants.js';
-import type { NameConflict } from '../name-conflicts.js';
-import type { StuckReport } from '../stuck.js';
-import { jsonBytes } from '../../output/text.js';
+import type { ClusterEvent, MemberReport, MemberStatus } from '../../../client/index.ts';
+import type { Deadlock } from '../deadlocks.ts';
+import type { Queue } from '../grants.ts';
+import type { NameConflict } from '../name-conflicts.ts';
+import type { StuckReport } from '../stuck.ts';
+import { jsonBytes } from '../../output/text.ts';
 
 export interface MemberView {
   readonly id: string;

@@ -1,8 +1,8 @@
 /** Detects endpoints and member addresses that belong to different clusters. */
-import { formatId } from '#common/format.js';
-import { parseFinding } from '#common/member-findings.js';
-import type { ClusterView, EndpointCluster } from './cluster-view.js';
-import type { Finding } from './finding.js';
+import { formatId } from '../../../common/format.ts';
+import { parseFinding } from '../../../common/member-findings.ts';
+import type { ClusterView, EndpointCluster } from './cluster-view.ts';
+import type { Finding } from './finding.ts';
 
 export function clusterFindings({
   members,

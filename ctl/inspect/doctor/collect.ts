@@ -1,14 +1,14 @@
 /** Collects the data for a diagnosis. It works without a leader. */
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { toFailure } from '../../core/failure.js';
-import { findDeadlocks } from '../deadlocks.js';
-import { type Queue, readContendedQueues, describeClient, hasLease } from '../grants.js';
-import type { ClusterAccess } from '../cluster.js';
-import { parseLeaseId, readRenewals } from '../leases.js';
-import { readNameConflicts } from '../name-conflicts.js';
-import { readStuckWork, type StuckReport } from '../stuck.js';
-import { queryMembers } from './query-members.js';
-import { appliedOf, isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { toFailure } from '../../core/failure.ts';
+import { findDeadlocks } from '../deadlocks.ts';
+import { type Queue, readContendedQueues, describeClient, hasLease } from '../grants.ts';
+import type { ClusterAccess } from '../cluster.ts';
+import { parseLeaseId, readRenewals } from '../leases.ts';
+import { readNameConflicts } from '../name-conflicts.ts';
+import { readStuckWork, type StuckReport } from '../stuck.ts';
+import { queryMembers } from './query-members.ts';
+import { appliedOf, isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.ts';
 
 /** Maximum number of contended locks whose lease is checked, starting with the longest queues. */
 const LEASES_MAX = 50;

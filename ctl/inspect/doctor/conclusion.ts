@@ -1,16 +1,16 @@
 /** Runs all checks, and summarizes their findings in one sentence. */
-import { formatDuration } from '../../core/duration.js';
-import { pluralize } from '../../output/text.js';
-import { clusterFindings } from './clusters.js';
-import { countWarnings, type Finding, type Level } from './finding.js';
-import { loadFindings } from './load.js';
-import { lockFindings } from './locks.js';
-import { isReachable, leaderOf, type ClusterView } from './cluster-view.js';
-import { placementFindings } from './placement.js';
-import { resourceFindings } from './resources.js';
-import { quorumFindings } from './quorum.js';
-import { restartFindings } from './restart.js';
-import { workFindings } from './work.js';
+import { formatDuration } from '../../core/duration.ts';
+import { pluralize } from '../../output/text.ts';
+import { clusterFindings } from './clusters.ts';
+import { countWarnings, type Finding, type Level } from './finding.ts';
+import { loadFindings } from './load.ts';
+import { lockFindings } from './locks.ts';
+import { isReachable, leaderOf, type ClusterView } from './cluster-view.ts';
+import { placementFindings } from './placement.ts';
+import { resourceFindings } from './resources.ts';
+import { quorumFindings } from './quorum.ts';
+import { restartFindings } from './restart.ts';
+import { workFindings } from './work.ts';
 
 const levels: readonly Level[] = ['critical', 'warning', 'hint'];
 /** The findings whose `what` is too long for the conclusion line. Scripts may match that line, so it must not change. */

@@ -1,5 +1,5 @@
 /** Names partitions and items in the text of a finding, within a size that an operator can read. */
-import type { FindingItem } from './finding.js';
+import type { FindingItem } from './finding.ts';
 
 /** The most items in a plain list. */
 const NAMED_MAX = 20;

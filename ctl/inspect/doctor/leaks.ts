@@ -1,10 +1,10 @@
 /** Finds limited resources that near their limit or fill the memory, and names their largest owners. */
-import type { MemberReport } from '@quorate/client';
-import { suggest } from '../../output/suggestion.js';
-import { oneLine } from '#common/control-characters.js';
-import { formatSize } from '../../output/text.js';
-import type { MemberView } from './cluster-view.js';
-import { type Finding, shortName } from './finding.js';
+import type { MemberReport } from '../../../client/index.ts';
+import { suggest } from '../../output/suggestion.ts';
+import { oneLine } from '../../../common/control-characters.ts';
+import { formatSize } from '../../output/text.ts';
+import type { MemberView } from './cluster-view.ts';
+import { type Finding, shortName } from './finding.ts';
 
 type ResourceUse = NonNullable<MemberReport['resources']>[number];
 

@@ -1,9 +1,9 @@
 /** Performance checks: slow disks, blocked event loops, slow links, lagging followers and frequent elections. */
-import type { PeerReport, Timings } from '@quorate/client';
-import { pluralize } from '../../output/text.js';
-import { timesText } from '../../probe/times.js';
-import { type Finding, memberSubjects, shortName } from './finding.js';
-import { leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
+import type { PeerReport, Timings } from '../../../client/index.ts';
+import { pluralize } from '../../output/text.ts';
+import { timesText } from '../../probe/times.ts';
+import { type Finding, memberSubjects, shortName } from './finding.ts';
+import { leaderOf, type MemberView, type ClusterView } from './cluster-view.ts';
 
 /** The highest acceptable latency of a disk sync. */
 export const SYNC_MS = 10;

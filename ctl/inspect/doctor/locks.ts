@@ -1,12 +1,12 @@
 /** Lock checks: deadlocks, name conflicts, holders that stopped renewing their lease, and long holds. */
-import { type Deadlock, deadlockText } from '../deadlocks.js';
-import { describeClient, isExpiring } from '../grants.js';
-import { conflictText, type NameConflict } from '../name-conflicts.js';
-import { formatDuration } from '../../core/duration.js';
-import { suggest } from '../../output/suggestion.js';
-import { encodeName, pluralize } from '../../output/text.js';
-import { type Finding, shortName, type Subject } from './finding.js';
-import type { HeldLease, ClusterView } from './cluster-view.js';
+import { type Deadlock, deadlockText } from '../deadlocks.ts';
+import { describeClient, isExpiring } from '../grants.ts';
+import { conflictText, type NameConflict } from '../name-conflicts.ts';
+import { formatDuration } from '../../core/duration.ts';
+import { suggest } from '../../output/suggestion.ts';
+import { encodeName, pluralize } from '../../output/text.ts';
+import { type Finding, shortName, type Subject } from './finding.ts';
+import type { HeldLease, ClusterView } from './cluster-view.ts';
 
 const HOUR_MS = 3_600_000;
 /** A lease with less than this fraction of its TTL left is overdue, because clients renew after a third of the TTL. */

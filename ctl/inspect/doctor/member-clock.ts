@@ -1,6 +1,6 @@
 /** Measures the offset of a member's clock, and converts the member's timestamps to this machine's clock. */
-import type { ClusterEvent, MemberReport } from '@quorate/client';
-import type { MemberView } from './cluster-view.js';
+import type { ClusterEvent, MemberReport } from '../../../client/index.ts';
+import type { MemberView } from './cluster-view.ts';
 
 type Clock = MemberView['clock'];
 

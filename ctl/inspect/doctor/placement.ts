@@ -1,7 +1,7 @@
 /** Detects voters that share a Kubernetes node, so that the loss of one machine would cost the quorum. */
-import { shellWord } from '#common/format.js';
-import { type ClusterView, quorumSize, votersOf } from './cluster-view.js';
-import { type Finding, memberSubjects, shortName } from './finding.js';
+import { shellWord } from '../../../common/format.ts';
+import { type ClusterView, quorumSize, votersOf } from './cluster-view.ts';
+import { type Finding, memberSubjects, shortName } from './finding.ts';
 
 export function placementFindings({ members }: ClusterView): readonly Finding[] {
   const voters = votersOf(members);

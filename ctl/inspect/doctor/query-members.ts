@@ -1,14 +1,14 @@
 /** Queries all members concurrently. One endpoint is enough, because the member list provides the other addresses. */
-import { type Admin, isQuorateError, type Member, type MemberStatus } from '@quorate/client';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { formatId } from '#common/format.js';
-import type { ClusterAccess } from '../cluster.js';
-import { addressesOf, addressesToDial, LEARNER_PROBLEM, nonVoterIds, onlyLearnersFailure } from '../members.js';
-import { Failure, toFailure, ignore, ignoreUnimplemented } from '../../core/failure.js';
-import { CERTIFICATE_ADVICE } from './finding.js';
-import type { ClusterView, MemberView } from './cluster-view.js';
-import { localEvents, localReport } from './member-clock.js';
-import { EVENTS_MAX, withRelayedMembers } from './relay.js';
+import { type Admin, isQuorateError, type Member, type MemberStatus } from '../../../client/index.ts';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { formatId } from '../../../common/format.ts';
+import type { ClusterAccess } from '../cluster.ts';
+import { addressesOf, addressesToDial, LEARNER_PROBLEM, nonVoterIds, onlyLearnersFailure } from '../members.ts';
+import { Failure, toFailure, ignore, ignoreUnimplemented } from '../../core/failure.ts';
+import { CERTIFICATE_ADVICE } from './finding.ts';
+import type { ClusterView, MemberView } from './cluster-view.ts';
+import { localEvents, localReport } from './member-clock.ts';
+import { EVENTS_MAX, withRelayedMembers } from './relay.ts';
 
 interface Reply extends Pick<MemberView, 'address' | 'report' | 'events' | 'clock'> {
   readonly status: MemberStatus;

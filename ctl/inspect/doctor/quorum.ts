@@ -1,12 +1,12 @@
 /** Availability checks: a missing leader, unreachable or unready members, and broken peer links. */
-import type { PeerReport } from '@quorate/client';
-import { NO_DATA, OTHER_HISTORY, parseFinding } from '#common/member-findings.js';
-import { formatDuration } from '../../core/duration.js';
-import { pluralize } from '../../output/text.js';
-import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
-import { isReachable, leaderOf, quorumSize, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
-import { ELECTION_MS } from './load.js';
-import { SILENCE_MS } from './relay.js';
+import type { PeerReport } from '../../../client/index.ts';
+import { NO_DATA, OTHER_HISTORY, parseFinding } from '../../../common/member-findings.ts';
+import { formatDuration } from '../../core/duration.ts';
+import { pluralize } from '../../output/text.ts';
+import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.ts';
+import { isReachable, leaderOf, quorumSize, type MemberView, type ClusterView, votersOf } from './cluster-view.ts';
+import { ELECTION_MS } from './load.ts';
+import { SILENCE_MS } from './relay.ts';
 
 /** The code of the finding that lists the running members whose client URLs cannot be dialed. */
 export const UNDIALABLE = 'client-urls-unreachable';

@@ -2,10 +2,10 @@
  * Fetches the state of members whose client URLs cannot be dialed, as from another Kubernetes namespace or through a
  * port-forward. A reachable member queries them over the peer port.
  */
-import type { Admin, MemberReport } from '@quorate/client';
-import { nonVoterIds } from '../members.js';
-import { type ClusterView, isReachable, type MemberView } from './cluster-view.js';
-import { localEvents, localReport } from './member-clock.js';
+import type { Admin, MemberReport } from '../../../client/index.ts';
+import { nonVoterIds } from '../members.ts';
+import { type ClusterView, isReachable, type MemberView } from './cluster-view.ts';
+import { localEvents, localReport } from './member-clock.ts';
 
 export const EVENTS_MAX = 500;
 /** Several members are queried, because one may be partitioned from the others. */

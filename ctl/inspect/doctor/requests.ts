@@ -1,5 +1,5 @@
 /** Computes request counts by type from two consecutive reports of a member. */
-import type { MemberReport } from '@quorate/client';
+import type { MemberReport } from '../../../client/index.ts';
 
 /**
  * Totals of one request type. `ended` counts completed requests, and `failed` those with a server error. `ms` is the

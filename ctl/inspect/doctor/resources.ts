@@ -1,10 +1,10 @@
 /** Checks certificates, clocks, versions, voters and the members' own warnings. */
-import { DATA_LEFT_BEHIND, parseFinding } from '#common/member-findings.js';
-import { formatDuration } from '../../core/duration.js';
-import { pluralize } from '../../output/text.js';
-import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
-import { isReachable, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
-import { spaceFindings } from './space.js';
+import { DATA_LEFT_BEHIND, parseFinding } from '../../../common/member-findings.ts';
+import { formatDuration } from '../../core/duration.ts';
+import { pluralize } from '../../output/text.ts';
+import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.ts';
+import { isReachable, type MemberView, type ClusterView, votersOf } from './cluster-view.ts';
+import { spaceFindings } from './space.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;

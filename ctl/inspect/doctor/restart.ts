@@ -1,6 +1,6 @@
 /** Reports the members that serve, but could not start again from their data directory. */
-import type { ClusterView } from './cluster-view.js';
-import { type Finding, memberSubjects, shortName } from './finding.js';
+import type { ClusterView } from './cluster-view.ts';
+import { type Finding, memberSubjects, shortName } from './finding.ts';
 
 export function restartFindings({ members }: ClusterView): readonly Finding[] {
   return members.flatMap(({ name, report }) => {

@@ -1,10 +1,10 @@
 /** Checks alarms, the members' quota, disk and memory, the retention of history, and the number of sessions. */
-import { parseFinding } from '#common/member-findings.js';
-import { formatDuration } from '../../core/duration.js';
-import { formatSize } from '../../output/text.js';
-import type { MemberView } from './cluster-view.js';
-import { type Finding, memberSubjects, shortName, type Subject } from './finding.js';
-import { FULL_SHARE, leakFindings, memoryFillers } from './leaks.js';
+import { parseFinding } from '../../../common/member-findings.ts';
+import { formatDuration } from '../../core/duration.ts';
+import { formatSize } from '../../output/text.ts';
+import type { MemberView } from './cluster-view.ts';
+import { type Finding, memberSubjects, shortName, type Subject } from './finding.ts';
+import { FULL_SHARE, leakFindings, memoryFillers } from './leaks.ts';
 
 type Report = NonNullable<MemberView['report']>;
 

@@ -1,15 +1,15 @@
 /** Turns the stuck work that a member reports into findings. */
-import { groupOfId } from '#common/recipes/queue-groups.js';
-import { unescapeScheduleName } from '#common/recipes/schedule-keys.js';
-import { formatDuration } from '../../core/duration.js';
-import { suggest } from '../../output/suggestion.js';
-import { encodeName, pluralize } from '../../output/text.js';
-import { emptyQueue } from '../grants.js';
-import { failuresText, type StuckItem, type StuckWork } from '../stuck.js';
-import { shownKey } from '../work-sets.js';
-import type { ClusterView } from './cluster-view.js';
-import { type Finding, shortName, type Subject } from './finding.js';
-import { errorsText, listOf, quoted } from './item-lists.js';
+import { groupOfId } from '../../../common/recipes/queue-groups.ts';
+import { unescapeScheduleName } from '../../../common/recipes/schedule-keys.ts';
+import { formatDuration } from '../../core/duration.ts';
+import { suggest } from '../../output/suggestion.ts';
+import { encodeName, pluralize } from '../../output/text.ts';
+import { emptyQueue } from '../grants.ts';
+import { failuresText, type StuckItem, type StuckWork } from '../stuck.ts';
+import { shownKey } from '../work-sets.ts';
+import type { ClusterView } from './cluster-view.ts';
+import { type Finding, shortName, type Subject } from './finding.ts';
+import { errorsText, listOf, quoted } from './item-lists.ts';
 
 const DIRECTORIES = {
   schedule: 'cron/',

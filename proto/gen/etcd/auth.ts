@@ -15,8 +15,8 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ResponseHeader } from "./header.js";
-import { Permission, UserAddOptions } from "./permission.js";
+import { ResponseHeader } from "./header.ts";
+import { Permission, UserAddOptions } from "./permission.ts";
 
 export const protobufPackage = "etcdserverpb";
 

@@ -17,8 +17,8 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ResponseHeader } from "./header.js";
-import { KeyValue } from "./mvcc.js";
+import { ResponseHeader } from "./header.ts";
+import { KeyValue } from "./mvcc.ts";
 
 export const protobufPackage = "etcdserverpb";
 

@@ -15,7 +15,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ResponseHeader } from "./header.js";
+import { ResponseHeader } from "./header.ts";
 
 export const protobufPackage = "v3lockpb";
 

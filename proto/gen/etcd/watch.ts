@@ -14,8 +14,8 @@ import {
   type Metadata,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ResponseHeader } from "./header.js";
-import { Event } from "./mvcc.js";
+import { ResponseHeader } from "./header.ts";
+import { Event } from "./mvcc.ts";
 
 export const protobufPackage = "etcdserverpb";
 

@@ -3,14 +3,14 @@
  * because a silent one may have data. In that case this member lost its disk, and must not vote under its old id after
  * forgetting its log and its vote.
  */
-import { hashToId } from '../../config/cluster-ids.js';
-import type { InitialMember } from '../../config/config.js';
-import { shareAddress } from '../../lib/endpoint-url.js';
-import type { MemberRecord } from '../../state/model/result.js';
-import type { Description } from '../../storage/codec/description.js';
-import { areSameDisks, type BootstrapDisks, seedsClusterId } from '../../storage/data-dir/bootstrap-disks.js';
-import { isRestoreId, type MemberIdentity } from '../../storage/data-dir/identity.js';
-import type { DataHolder } from './data-holders.js';
+import { hashToId } from '../../config/cluster-ids.ts';
+import type { InitialMember } from '../../config/config.ts';
+import { shareAddress } from '../../lib/endpoint-url.ts';
+import type { MemberRecord } from '../../state/model/result.ts';
+import type { Description } from '../../storage/codec/description.ts';
+import { areSameDisks, type BootstrapDisks, seedsClusterId } from '../../storage/data-dir/bootstrap-disks.ts';
+import { isRestoreId, type MemberIdentity } from '../../storage/data-dir/identity.ts';
+import type { DataHolder } from './data-holders.ts';
 
 /**
  * The outcome of one round of polling the initial members.

@@ -2,13 +2,13 @@
  * Tracks the peers on which an empty member has seen its cluster's data. Members that joined after the bootstrap can
  * have that data when all initial members have lost theirs.
  */
-import { memberIdOf } from '../../config/cluster-ids.js';
-import { DEFAULT_CLUSTER_TOKEN } from '../../config/config-options.js';
-import { parsePodName } from '../../config/peer-service.js';
-import { shareAddress } from '../../lib/endpoint-url.js';
-import type { Scale } from '../../membership/stateful-set.js';
-import type { Description } from '../../storage/codec/description.js';
-import { isRestoreId, type NamedPeer } from '../../storage/data-dir/identity.js';
+import { memberIdOf } from '../../config/cluster-ids.ts';
+import { DEFAULT_CLUSTER_TOKEN } from '../../config/config-options.ts';
+import { parsePodName } from '../../config/peer-service.ts';
+import { shareAddress } from '../../lib/endpoint-url.ts';
+import type { Scale } from '../../membership/stateful-set.ts';
+import type { Description } from '../../storage/codec/description.ts';
+import { isRestoreId, type NamedPeer } from '../../storage/data-dir/identity.ts';
 
 /** The error with which a member without data responds while it waits to be added. */
 export const WAITING_TO_JOIN = 'is waiting to join a cluster';

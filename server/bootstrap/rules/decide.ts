@@ -6,11 +6,11 @@
  * Invariant: an empty member that has seen its cluster's data elsewhere does not bootstrap. It joins or waits. Only the
  * situation `empty` leads to a bootstrap, and data-holders.ts defines when data counts as seen and as gone.
  */
-import { type BootstrapDecision, decideBootstrap, type EmptyDisk } from './bootstrap-rules.js';
-import { decideGuard, type GuardDecision, type GuardedMember } from './guard-rules.js';
-import { decideJoin, type JoinDecision, type JoiningMember } from './join-rules.js';
-import { decideStart, type StartDecision, type UsedDisk } from './removal-rules.js';
-import { decideRestore, type RestoreDecision, type RestoredDisk } from './restore-rules.js';
+import { type BootstrapDecision, decideBootstrap, type EmptyDisk } from './bootstrap-rules.ts';
+import { decideGuard, type GuardDecision, type GuardedMember } from './guard-rules.ts';
+import { decideJoin, type JoinDecision, type JoiningMember } from './join-rules.ts';
+import { decideStart, type StartDecision, type UsedDisk } from './removal-rules.ts';
+import { decideRestore, type RestoreDecision, type RestoredDisk } from './restore-rules.ts';
 
 export type Situation = EmptyDisk | JoiningMember | RestoredDisk | GuardedMember | UsedDisk;
 export type Decision = BootstrapDecision | JoinDecision | RestoreDecision | GuardDecision | StartDecision;

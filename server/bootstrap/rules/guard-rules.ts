@@ -1,9 +1,9 @@
 /** Decides whether a cluster that started without a majority of its members may keep serving. */
-import { successionOf } from '#common/cluster-lineage.js';
-import { shareAddress } from '../../lib/endpoint-url.js';
-import type { MemberInfo } from '../../state/model/result.js';
-import type { ClusterConflict, ClusterGuard } from '../../storage/data-dir/identity.js';
-import { canServe, type DescribedPeer, inOtherClusters, isMajority, isSameMember } from './other-clusters.js';
+import { successionOf } from '../../../common/cluster-lineage.ts';
+import { shareAddress } from '../../lib/endpoint-url.ts';
+import type { MemberInfo } from '../../state/model/result.ts';
+import type { ClusterConflict, ClusterGuard } from '../../storage/data-dir/identity.ts';
+import { canServe, type DescribedPeer, inOtherClusters, isMajority, isSameMember } from './other-clusters.ts';
 
 export interface GuardedMember {
   readonly kind: 'guarded';

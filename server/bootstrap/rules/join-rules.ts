@@ -1,7 +1,7 @@
 /** Decides under which identity a member with an empty data directory joins an existing cluster. */
-import type { MemberRecord } from '../../state/model/result.js';
-import type { Description } from '../../storage/codec/description.js';
-import type { ClusterGuard, MemberIdentity } from '../../storage/data-dir/identity.js';
+import type { MemberRecord } from '../../state/model/result.ts';
+import type { Description } from '../../storage/codec/description.ts';
+import type { ClusterGuard, MemberIdentity } from '../../storage/data-dir/identity.ts';
 
 export interface Joined {
   readonly identity: MemberIdentity;

@@ -2,11 +2,11 @@
  * Finds a member that kept its cluster's data while the initial members lost theirs and bootstrapped again. Had it dialed
  * them earlier, they would have waited. Now both sides may have writes, so only the operator can choose.
  */
-import { successionOf } from '#common/cluster-lineage.js';
-import { isRestoreId, type NamedPeer, type StoredIdentity } from '../../storage/data-dir/identity.js';
-import { hasNewToken } from './data-holders.js';
-import { listedAt } from './guard-rules.js';
-import { type DescribedPeer, inOtherClusters } from './other-clusters.js';
+import { successionOf } from '../../../common/cluster-lineage.ts';
+import { isRestoreId, type NamedPeer, type StoredIdentity } from '../../storage/data-dir/identity.ts';
+import { hasNewToken } from './data-holders.ts';
+import { listedAt } from './guard-rules.ts';
+import { type DescribedPeer, inOtherClusters } from './other-clusters.ts';
 
 export interface DialedMember extends NamedPeer {
   readonly identity: Pick<StoredIdentity, 'clusterId' | 'bootstrapDisks' | 'forcedFrom'>;

@@ -1,7 +1,7 @@
 /** Derives from the peers' descriptions which other clusters exist, and whether they can serve. */
-import { shareAddress } from '../../lib/endpoint-url.js';
-import type { Description } from '../../storage/codec/description.js';
-import type { NamedPeer } from '../../storage/data-dir/identity.js';
+import { shareAddress } from '../../lib/endpoint-url.ts';
+import type { Description } from '../../storage/codec/description.ts';
+import type { NamedPeer } from '../../storage/data-dir/identity.ts';
 
 export interface DescribedPeer extends NamedPeer {
   readonly description: Description;

@@ -1,6 +1,6 @@
 /** Decides whether a member with data starts in its cluster, forces a new one, or stays stopped after its removal. */
-import { successorId } from '#common/cluster-lineage.js';
-import type { StoredIdentity } from '../../storage/data-dir/identity.js';
+import { successorId } from '../../../common/cluster-lineage.ts';
+import type { StoredIdentity } from '../../storage/data-dir/identity.ts';
 
 export interface UsedDisk {
   readonly kind: 'used';

@@ -2,15 +2,15 @@
  * Decides the first start after a restore or an import. Any of the named members may have restored the backup, but only
  * one may found the cluster. Each votes for the running restored member whose name sorts first, and later joins it.
  */
-import type { Description } from '../../storage/codec/description.js';
+import type { Description } from '../../storage/codec/description.ts';
 import {
   type FounderVote,
   isRestoreId,
   type NamedPeer,
   type PendingRestore,
   RESTORE_ID_PREFIX,
-} from '../../storage/data-dir/identity.js';
-import { canServe, type DescribedPeer, inOtherClusters, isMajority, isSameMember } from './other-clusters.js';
+} from '../../storage/data-dir/identity.ts';
+import { canServe, type DescribedPeer, inOtherClusters, isMajority, isSameMember } from './other-clusters.ts';
 
 /** A member reports this in place of its restore ID while it joins the new cluster, or loads the data as its founder. */
 export const FOUNDED = `${RESTORE_ID_PREFIX}joining`;

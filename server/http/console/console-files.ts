@@ -5,8 +5,8 @@ import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { findPackageRoot } from '#common/platform/package-root.js';
-import type { ConsoleApi } from './console-port.js';
+import { findPackageRoot } from '../../../common/platform/package-root.ts';
+import type { ConsoleApi } from './console-port.ts';
 
 export interface ConsoleFile {
   readonly type: string;
@@ -33,7 +33,7 @@ export async function loadConsole(): Promise<ConsoleFiles | undefined> {
   if (!/\/http\/console\/console-files\.[jt]s$/.test(import.meta.url)) return undefined;
   const root = findPackageRoot(import.meta.url);
   if (root === undefined) return undefined;
-  const folder = new URL(root.isWorkspace ? '../dist/console/' : 'dist/console/', root.folder);
+  const folder = new URL('dist/console/', root.folder);
   if (!existsSync(new URL('api.cjs', folder))) return undefined;
   const files = new Map<string, ConsoleFile>();
   for (const { path, file, type } of FILES) {

@@ -5,22 +5,22 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
 import { parseCookie, stringifySetCookie } from 'cookie';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { CONSOLE_CODE_BYTES } from '../../lib/memory-budget.js';
-import { RequestMemory } from '../../lib/request-memory.js';
-import { BadBody, readBody } from '../body.js';
-import type { ApiDeps } from '../caller.js';
-import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
-import { CallFailed, Calls } from '../rest/calls.js';
-import { JSON_TYPE, text } from '../routes.js';
-import { type ConsoleFiles, loadConsole } from './console-files.js';
-import type { ConsoleAccess, ConsoleReply } from './console-port.js';
-import { assertRoomToParse } from '../json-room.js';
-import { isLocal } from './local-request.js';
-import { meteredTransport } from './metered-transport.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { CONSOLE_CODE_BYTES } from '../../lib/memory-budget.ts';
+import { RequestMemory } from '../../lib/request-memory.ts';
+import { BadBody, readBody } from '../body.ts';
+import type { ApiDeps } from '../caller.ts';
+import { type Exchange, reply, replyAndDiscardRequest } from '../reply.ts';
+import { CallFailed, Calls } from '../rest/calls.ts';
+import { JSON_TYPE, text } from '../routes.ts';
+import { type ConsoleFiles, loadConsole } from './console-files.ts';
+import type { ConsoleAccess, ConsoleReply } from './console-port.ts';
+import { assertRoomToParse } from '../json-room.ts';
+import { isLocal } from './local-request.ts';
+import { meteredTransport } from './metered-transport.ts';
 
 export interface ConsoleDeps {
   /** The value of `--console`. */

@@ -2,12 +2,12 @@
  * The interface between a member and the screens of its web console. The screens are built on the SDK, which the server
  * does not import, so the member loads them at run time.
  */
-import type { ByteString } from '../../lib/bytes.js';
-import type { Renewal } from '../../member/diagnosis/diagnosis.js';
-import type { LoadPeriod } from '../../member/diagnosis/load-history.js';
-import type { InProcessTransport } from '../../rpc/call/in-process.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Renewal } from '../../member/diagnosis/diagnosis.ts';
+import type { LoadPeriod } from '../../member/diagnosis/load-history.ts';
+import type { InProcessTransport } from '../../rpc/call/in-process.ts';
 
-export type { LoadPeriod } from '../../member/diagnosis/load-history.js';
+export type { LoadPeriod } from '../../member/diagnosis/load-history.ts';
 
 /** What console/api exports. Neither function rejects. `params` is the request's JSON body, which is not validated yet. */
 export interface ConsoleApi {

@@ -1,6 +1,6 @@
 /** Decides whether a request to the console comes from the member's own machine. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { UNIX_CLIENT } from '../../rpc/listener/unix-socket.js';
+import { UNIX_CLIENT } from '../../rpc/listener/unix-socket.ts';
 
 interface ReceivedRequest {
   readonly socket: { readonly remoteAddress?: string | undefined };

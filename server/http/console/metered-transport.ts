@@ -1,8 +1,8 @@
 /** Counts the responses that a console view decodes against the member's heap. */
-import { overheadBytes } from '../../lib/decoded-bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { RequestMemory } from '../../lib/request-memory.js';
-import { type InProcessTransport, localStatusOf } from '../../rpc/call/in-process.js';
+import { overheadBytes } from '../../lib/decoded-bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { RequestMemory } from '../../lib/request-memory.ts';
+import { type InProcessTransport, localStatusOf } from '../../rpc/call/in-process.ts';
 
 /** A view holds a decoded response together with the SDK's objects for it. */
 const COPIES = 2;

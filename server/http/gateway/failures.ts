@@ -1,13 +1,13 @@
 /** The gateway's error responses. They carry the text twice: clients of etcd read either `error` or `message`. */
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
-import { escapeJson } from '#common/control-characters.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { localStatusOf } from '../../rpc/call/in-process.js';
-import { BadBody } from '../body.js';
-import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
-import { JSON_TYPE } from '../routes.js';
-import { type Failure, statusCodes } from '../statuses.js';
-import { BadJson } from './json-request.js';
+import { escapeJson } from '../../../common/control-characters.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { localStatusOf } from '../../rpc/call/in-process.ts';
+import { BadBody } from '../body.ts';
+import { type Exchange, reply, replyAndDiscardRequest } from '../reply.ts';
+import { JSON_TYPE } from '../routes.ts';
+import { type Failure, statusCodes } from '../statuses.ts';
+import { BadJson } from './json-request.ts';
 
 /** Converts an error from reading or parsing a request to a failure. Rethrows any other error. */
 export function toGatewayFailure(error: unknown): Failure {

@@ -2,24 +2,24 @@
  * etcd's JSON gateway, which offers the gRPC API over plain HTTP. Each request becomes an in-process call, so it gets
  * the same authorization, limits and audit logging as a gRPC call.
  */
-import { yieldToEventLoop } from '../../lib/clock.js';
+import { yieldToEventLoop } from '../../lib/clock.ts';
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { CloseLog } from '../../rpc/listener/close-log.js';
-import type { LocalStatus } from '../../rpc/call/in-process.js';
-import { tooLargeText } from '../../rpc/framing/message-frame.js';
-import { timeoutMsFrom } from '../../rpc/framing/headers.js';
-import { BadBody, readBody } from '../body.js';
-import { type ApiDeps, callerOf } from '../caller.js';
-import { type Exchange, reply } from '../reply.js';
-import { JSON_TYPE, text } from '../routes.js';
-import { fail, failStream, toGatewayFailure } from './failures.js';
-import { BadJson, messageFromJson } from './json-request.js';
-import { JsonSplitter } from './json-splitter.js';
-import { type JsonStream, openJsonStream, type Piece } from './json-stream.js';
-import { JsonText, PIECE } from './json-text.js';
-import { type GatewayMethod, gatewayMethods } from './methods.js';
-import { WebSockets } from './web-sockets.js';
+import type { CloseLog } from '../../rpc/listener/close-log.ts';
+import type { LocalStatus } from '../../rpc/call/in-process.ts';
+import { tooLargeText } from '../../rpc/framing/message-frame.ts';
+import { timeoutMsFrom } from '../../rpc/framing/headers.ts';
+import { BadBody, readBody } from '../body.ts';
+import { type ApiDeps, callerOf } from '../caller.ts';
+import { type Exchange, reply } from '../reply.ts';
+import { JSON_TYPE, text } from '../routes.ts';
+import { fail, failStream, toGatewayFailure } from './failures.ts';
+import { BadJson, messageFromJson } from './json-request.ts';
+import { JsonSplitter } from './json-splitter.ts';
+import { type JsonStream, openJsonStream, type Piece } from './json-stream.ts';
+import { JsonText, PIECE } from './json-text.ts';
+import { type GatewayMethod, gatewayMethods } from './methods.ts';
+import { WebSockets } from './web-sockets.ts';
 
 /** A JSON request may be this many times the protobuf size limit: base64 adds a third, and field names add more. */
 const JSON_GROWTH = 2;

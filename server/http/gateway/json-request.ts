@@ -13,9 +13,9 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import leven from 'leven';
-import { messageOf } from '../../lib/quorate-error.js';
-import { HeapAccount } from '../../lib/heap-account.js';
-import { assertRoomToParse } from '../json-room.js';
+import { messageOf } from '../../lib/quorate-error.ts';
+import { HeapAccount } from '../../lib/heap-account.ts';
+import { assertRoomToParse } from '../json-room.ts';
 
 /** The JSON request is invalid, and was not executed. */
 export class BadJson extends Error {

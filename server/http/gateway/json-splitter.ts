@@ -1,5 +1,5 @@
 /** Splits a streaming request body into its consecutive JSON objects as the bytes arrive. */
-import { BadJson } from './json-request.js';
+import { BadJson } from './json-request.ts';
 
 const [QUOTE, BACKSLASH, OPEN, CLOSE] = Buffer.from('"\\{}');
 const SPACE = Buffer.from(' \t\r\n');

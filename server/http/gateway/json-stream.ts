@@ -1,8 +1,8 @@
 /** A streaming call whose responses are converted to JSON, each wrapped as `{"result": ...}`, as in etcd's gateway. */
-import type { LocalStatus, LocalStream } from '../../rpc/call/in-process.js';
-import type { Caller } from '../caller.js';
-import { JsonText, PIECE } from './json-text.js';
-import type { GatewayMethod } from './methods.js';
+import type { LocalStatus, LocalStream } from '../../rpc/call/in-process.ts';
+import type { Caller } from '../caller.ts';
+import { JsonText, PIECE } from './json-text.ts';
+import type { GatewayMethod } from './methods.ts';
 
 /** A response of more protobuf bytes is converted piece by piece, as fast as the client reads. */
 const WHOLE_BYTES_MAX = 256 * 1024;

@@ -1,7 +1,7 @@
 /** Maps the gateway's HTTP paths to gRPC methods. It covers the paths of etcd 3.4 to 3.6. */
 import { createFileRegistry, type DescMessage, type DescMethod, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
-import { descriptors } from '@quorate/proto/etcd/descriptors.js';
+import { descriptors } from '../../../proto/gen/etcd/descriptors.ts';
 
 export interface GatewayMethod {
   /** The gRPC method path: `/package.Service/Method`. */

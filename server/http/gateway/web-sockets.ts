@@ -5,13 +5,13 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type WebSocket, WebSocketServer } from 'ws';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import type { CloseLog } from '../../rpc/listener/close-log.js';
-import type { Caller } from '../caller.js';
-import { toGatewayFailure, streamFailure } from './failures.js';
-import { messageFromJson } from './json-request.js';
-import { openJsonStream } from './json-stream.js';
-import type { GatewayMethod } from './methods.js';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import type { CloseLog } from '../../rpc/listener/close-log.ts';
+import type { Caller } from '../caller.ts';
+import { toGatewayFailure, streamFailure } from './failures.ts';
+import { messageFromJson } from './json-request.ts';
+import { openJsonStream } from './json-stream.ts';
+import type { GatewayMethod } from './methods.ts';
 
 /** Responses are paused while the WebSocket has this many unsent bytes. */
 const UNSENT_BYTES_MAX = 256 * 1024;

@@ -3,13 +3,13 @@
  * no client can release. So a request waits under a short lease, and hands the lock over to a lease with the requested
  * TTL just before the response.
  */
-import { LeaseDefinition, LeaseGrantRequest } from '@quorate/proto/etcd/lease.js';
-import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { byteStringFrom } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { AS_MEMBER } from '../../member/member.js';
-import type { Caller } from '../../state/model/caller.js';
-import type { GrantAcquireCommand } from '../../state/model/command.js';
+import { LeaseDefinition, LeaseGrantRequest } from '../../../proto/gen/etcd/lease.ts';
+import { GrantAcquireRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { byteStringFrom } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { AS_MEMBER } from '../../member/member.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import type { GrantAcquireCommand } from '../../state/model/command.ts';
 import {
   type LockDeps,
   type LockRequest,
@@ -18,9 +18,9 @@ import {
   sendAcquire,
   WAITER_TTL_S_MAX,
   withAttempts,
-} from './attempts.js';
-import type { Calls } from './calls.js';
-import { keepRenewing, revokeWithRetry } from './lock-leases.js';
+} from './attempts.ts';
+import type { Calls } from './calls.ts';
+import { keepRenewing, revokeWithRetry } from './lock-leases.ts';
 
 export type HeldLock = Readonly<Record<'token' | 'lease' | 'ttl', bigint>>;
 

@@ -6,15 +6,15 @@ import {
   KVDefinition,
   type RequestOp,
   TxnRequest,
-} from '@quorate/proto/etcd/kv.js';
-import { type Exchange, reply } from '../reply.js';
-import { JSON_TYPE, text } from '../routes.js';
-import type { Calls } from './calls.js';
-import { formatEtag } from './conditions.js';
-import { textOrBase64Field } from './key-json.js';
-import { ttlOf, withLease } from './key-lease.js';
-import { requireKey } from './keys.js';
-import { BadRequest, type Target } from './target.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { type Exchange, reply } from '../reply.ts';
+import { JSON_TYPE, text } from '../routes.ts';
+import type { Calls } from './calls.ts';
+import { formatEtag } from './conditions.ts';
+import { textOrBase64Field } from './key-json.ts';
+import { ttlOf, withLease } from './key-lease.ts';
+import { requireKey } from './keys.ts';
+import { BadRequest, type Target } from './target.ts';
 
 export async function addOrAppend(exchange: Exchange, target: Target, calls: Calls, body: Buffer): Promise<void> {
   requireKey(target);

@@ -1,13 +1,13 @@
 /** The steps that the acquisitions of renewed and of expiring REST locks have in common. */
 import { randomUUID } from 'node:crypto';
-import { CoordinationDefinition, type GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
-import type { Clock } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { GrantMember } from '../../member/grant-member.js';
-import { CallFailed, type Calls, failedWith } from './calls.js';
-import type { OwnLeases } from './lock-leases.js';
-import type { LockAuth } from './lock-names.js';
+import { CoordinationDefinition, type GrantAcquireRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { REST_ATTEMPT_PREFIX } from '../../../common/lock-names.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { GrantMember } from '../../member/grant-member.ts';
+import { CallFailed, type Calls, failedWith } from './calls.ts';
+import type { OwnLeases } from './lock-leases.ts';
+import type { LockAuth } from './lock-names.ts';
 
 /** The maximum TTL of a waiter's lease, and so the time by which a waiter outlives its member. */
 export const WAITER_TTL_S_MAX = 10;

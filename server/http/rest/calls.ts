@@ -1,21 +1,23 @@
 /** Makes in-process calls on behalf of one REST request, and cancels them when that request ends. */
-import { oneLine } from '#common/control-characters.js';
+import { oneLine } from '../../../common/control-characters.ts';
 import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
-import { overheadBytes } from '../../lib/decoded-bytes.js';
-import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
-import type { RequestMemory } from '../../lib/request-memory.js';
-import type { Credentials } from '../../member/auth/auth-member.js';
-import { localCallInfo, type LocalStream, type LocalStreamHandler } from '../../rpc/call/in-process.js';
-import { type ApiDeps, type Caller, callerOf } from '../caller.js';
-import { type Exchange, isStillSending, openRequestMemory, reply, replyAndDiscardRequest } from '../reply.js';
-import { text } from '../routes.js';
-import { type Failure, statusCodes } from '../statuses.js';
+import { overheadBytes } from '../../lib/decoded-bytes.ts';
+import { type ErrorCode, QuorateError } from '../../lib/quorate-error.ts';
+import type { RequestMemory } from '../../lib/request-memory.ts';
+import type { Credentials } from '../../member/auth/auth-member.ts';
+import { localCallInfo, type LocalStream, type LocalStreamHandler } from '../../rpc/call/in-process.ts';
+import { type ApiDeps, type Caller, callerOf } from '../caller.ts';
+import { type Exchange, isStillSending, openRequestMemory, reply, replyAndDiscardRequest } from '../reply.ts';
+import { text } from '../routes.ts';
+import { type Failure, statusCodes } from '../statuses.ts';
 
 export class CallFailed extends Error {
   override readonly name = 'CallFailed';
+  readonly status: Failure;
 
-  constructor(readonly status: Failure) {
+  constructor(status: Failure) {
     super(status.text);
+    this.status = status;
   }
 
   /** True if the member definitely rejected the call and nothing changed. Otherwise the outcome is unknown. */

@@ -1,7 +1,7 @@
 /** Conditional requests with `If-Match` and `If-None-Match`. The ETag of a key is its modification revision. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { Compare, Compare_CompareResult as Result, Compare_CompareTarget as Of } from '@quorate/proto/etcd/kv.js';
-import { BadRequest } from './target.js';
+import { Compare, Compare_CompareResult as Result, Compare_CompareTarget as Of } from '../../../proto/gen/etcd/kv.ts';
+import { BadRequest } from './target.ts';
 
 export function formatEtag(revision: bigint): string {
   return `"${revision}"`;

@@ -1,10 +1,10 @@
 /** The REST endpoint GET /elections/NAME: the leader of `client.election(NAME)`, for programs without the SDK. */
-import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { type Exchange, reply } from '../reply.js';
-import { JSON_TYPE, text } from '../routes.js';
-import type { Calls } from './calls.js';
-import { textOrBase64Field } from './key-json.js';
-import { BadRequest, type Target } from './target.js';
+import { CoordinationDefinition, GrantDescribeRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { type Exchange, reply } from '../reply.ts';
+import { JSON_TYPE, text } from '../routes.ts';
+import type { Calls } from './calls.ts';
+import { textOrBase64Field } from './key-json.ts';
+import { BadRequest, type Target } from './target.ts';
 
 /** Responds with the leader's value and fencing token, or with 404. The read is linearizable. */
 export async function showLeader(exchange: Exchange, target: Target, calls: Calls): Promise<void> {

@@ -3,11 +3,11 @@
  * result the client does not receive. In case the member crashes, a request waits with a short duration, and extends the
  * lock to the requested one just before the response.
  */
-import { LeaseDefinition, LeaseGrantRequest } from '@quorate/proto/etcd/lease.js';
-import { GrantAcquireRequest, GrantMode } from '@quorate/proto/quorate/v1/coordination.js';
-import { byteStringFrom } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { AS_MEMBER } from '../../member/member.js';
+import { LeaseDefinition, LeaseGrantRequest } from '../../../proto/gen/etcd/lease.ts';
+import { GrantAcquireRequest, GrantMode } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { byteStringFrom } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { AS_MEMBER } from '../../member/member.ts';
 import {
   type LockDeps,
   type LockRequest,
@@ -16,9 +16,9 @@ import {
   sendAcquire,
   WAITER_TTL_S_MAX,
   withAttempts,
-} from './attempts.js';
-import { CallFailed, type Calls } from './calls.js';
-import { keepRenewing, RETRY_MS, revokeWithRetry } from './lock-leases.js';
+} from './attempts.ts';
+import { CallFailed, type Calls } from './calls.ts';
+import { keepRenewing, RETRY_MS, revokeWithRetry } from './lock-leases.ts';
 
 /**
  * How long the member tries to release a request that may have been granted. Without a leader, every abandoned request is

@@ -4,17 +4,17 @@ import {
   CoordinationDefinition,
   GrantExtendRequest,
   GrantReleaseOwnedRequest,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import { DURATION_MS_MAX } from '#common/lock-duration.js';
-import { type Exchange, reply } from '../reply.js';
-import { text } from '../routes.js';
-import type { LockDeps } from './attempts.js';
-import { type Calls, failedWith } from './calls.js';
-import { acquireExpiring, releaseWithRetry } from './expiring-acquisition.js';
-import { lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.js';
-import { findHolder } from './lock-holders.js';
-import { lockName } from './lock-names.js';
-import { BadRequest, type Target } from './target.js';
+} from '../../../proto/gen/quorate/v1/coordination.ts';
+import { DURATION_MS_MAX } from '../../../common/lock-duration.ts';
+import { type Exchange, reply } from '../reply.ts';
+import { text } from '../routes.ts';
+import type { LockDeps } from './attempts.ts';
+import { type Calls, failedWith } from './calls.ts';
+import { acquireExpiring, releaseWithRetry } from './expiring-acquisition.ts';
+import { lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.ts';
+import { findHolder } from './lock-holders.ts';
+import { lockName } from './lock-names.ts';
+import { BadRequest, type Target } from './target.ts';
 
 const { extend, releaseOwned } = CoordinationDefinition.methods;
 const TTL_S_MAX = DURATION_MS_MAX / 1_000;

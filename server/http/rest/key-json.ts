@@ -1,7 +1,7 @@
 /** JSON for keys and values. Bytes that are not UTF-8 are base64, in a field with the suffix `_base64`. */
 import { isUtf8 } from 'node:buffer';
-import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { leaseText } from './target.js';
+import type { KeyValue } from '../../../proto/gen/etcd/mvcc.ts';
+import { leaseText } from './target.ts';
 
 export function textOrBase64Field(name: string, bytes: Buffer): Readonly<Record<string, string>> {
   return isUtf8(bytes) ? { [name]: bytes.toString() } : { [`${name}_base64`]: bytes.toString('base64') };

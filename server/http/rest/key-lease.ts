@@ -1,7 +1,7 @@
 /** The parameters `ttl` and `lease` of the REST requests that write a key. */
-import { LeaseDefinition, LeaseGrantRequest, LeaseRevokeRequest } from '@quorate/proto/etcd/lease.js';
-import { CallFailed, type Calls } from './calls.js';
-import { BadRequest, type Target } from './target.js';
+import { LeaseDefinition, LeaseGrantRequest, LeaseRevokeRequest } from '../../../proto/gen/etcd/lease.ts';
+import { CallFailed, type Calls } from './calls.ts';
+import { BadRequest, type Target } from './target.ts';
 
 const { leaseGrant, leaseRevoke } = LeaseDefinition.methods;
 /** The maximum `ttl` in seconds, which is the maximum TTL of a lease. */

@@ -8,14 +8,14 @@ import {
   RangeRequest,
   type RequestOp,
   TxnRequest,
-} from '@quorate/proto/etcd/kv.js';
-import { type Exchange, reply } from '../reply.js';
-import { JSON_TYPE, text } from '../routes.js';
-import type { Calls } from './calls.js';
-import { conditionsOf, isKnown, formatEtag } from './conditions.js';
-import { jsonBytes, keyJson } from './key-json.js';
-import { withLease } from './key-lease.js';
-import { BadRequest, type Target } from './target.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { type Exchange, reply } from '../reply.ts';
+import { JSON_TYPE, text } from '../routes.ts';
+import type { Calls } from './calls.ts';
+import { conditionsOf, isKnown, formatEtag } from './conditions.ts';
+import { jsonBytes, keyJson } from './key-json.ts';
+import { withLease } from './key-lease.ts';
+import { BadRequest, type Target } from './target.ts';
 
 const { range, put, deleteRange, txn } = KVDefinition.methods;
 

@@ -2,14 +2,14 @@
  * The REST endpoint GET /kv/PREFIX?list: lists the keys that start with PREFIX, one per line. With a `delimiter`, keys
  * that contain it after the prefix are grouped into `folder` entries with a count, like common prefixes in S3.
  */
-import { KVDefinition, RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
-import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { BOUNDLESS, endOfPrefix } from '#common/key-range.js';
-import { type Exchange, reply } from '../reply.js';
-import { JSON_TYPE } from '../routes.js';
-import type { Calls } from './calls.js';
-import { jsonBytes, keyJson, textOrBase64Field } from './key-json.js';
-import { BadRequest, type Target } from './target.js';
+import { KVDefinition, RangeRequest, type RangeResponse } from '../../../proto/gen/etcd/kv.ts';
+import type { KeyValue } from '../../../proto/gen/etcd/mvcc.ts';
+import { BOUNDLESS, endOfPrefix } from '../../../common/key-range.ts';
+import { type Exchange, reply } from '../reply.ts';
+import { JSON_TYPE } from '../routes.ts';
+import type { Calls } from './calls.ts';
+import { jsonBytes, keyJson, textOrBase64Field } from './key-json.ts';
+import { BadRequest, type Target } from './target.ts';
 
 const LIMIT = 100;
 const LIMIT_MAX = 1_000;

@@ -1,11 +1,11 @@
 /** The parameters and responses that the REST endpoints of renewed and of expiring locks have in common. */
-import { ownCopy } from '#common/own-copy.js';
-import { type Exchange, reply } from '../reply.js';
-import { JSON_TYPE, text } from '../routes.js';
-import type { LockRequest } from './attempts.js';
-import type { Calls } from './calls.js';
-import { lockName } from './lock-names.js';
-import type { Target } from './target.js';
+import { ownCopy } from '../../../common/own-copy.ts';
+import { type Exchange, reply } from '../reply.ts';
+import { JSON_TYPE, text } from '../routes.ts';
+import type { LockRequest } from './attempts.ts';
+import type { Calls } from './calls.ts';
+import { lockName } from './lock-names.ts';
+import type { Target } from './target.ts';
 
 const TTL_S = 60;
 const WAIT_S_MAX = 86_400;

@@ -1,12 +1,12 @@
 /** Finds the holder to which a REST request refers. */
-import { LeaseDefinition, LeaseTimeToLiveRequest } from '@quorate/proto/etcd/lease.js';
-import { REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
-import { byteStringFrom } from '../../lib/bytes.js';
-import { AS_MEMBER } from '../../member/member.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
-import type { LockDeps } from './attempts.js';
-import type { Calls } from './calls.js';
-import { assertMayHold } from './lock-names.js';
+import { LeaseDefinition, LeaseTimeToLiveRequest } from '../../../proto/gen/etcd/lease.ts';
+import { REST_ATTEMPT_PREFIX } from '../../../common/lock-names.ts';
+import { byteStringFrom } from '../../lib/bytes.ts';
+import { AS_MEMBER } from '../../member/member.ts';
+import type { GrantEntry } from '../../state/model/grant-entry.ts';
+import type { LockDeps } from './attempts.ts';
+import type { Calls } from './calls.ts';
+import { assertMayHold } from './lock-names.ts';
 
 /** In stored data, a REST holder can have a UUID without the prefix. Its metadata identifies it: `AGENT at ADDRESS`. */
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;

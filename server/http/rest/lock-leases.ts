@@ -1,8 +1,8 @@
 /** Renews and revokes the leases of a REST lock until the client has received the lock. */
-import type { Clock, Timer } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { LeaseMember } from '../../member/lease-member.js';
-import { AS_MEMBER } from '../../member/member.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { LeaseMember } from '../../member/lease-member.ts';
+import { AS_MEMBER } from '../../member/member.ts';
 
 /**
  * Renewals per TTL while an HTTP client waits for a lock. The member renews the lease, because the client learns the

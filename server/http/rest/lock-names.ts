@@ -1,9 +1,9 @@
 /** The stored name of a REST lock, and the permission to acquire, renew and release it. */
-import { ownCopy } from '#common/own-copy.js';
-import { byteStringFrom } from '../../lib/bytes.js';
-import type { AuthMember } from '../../member/auth/auth-member.js';
-import type { Caller } from '../../state/model/caller.js';
-import { BadRequest, type Target } from './target.js';
+import { ownCopy } from '../../../common/own-copy.ts';
+import { byteStringFrom } from '../../lib/bytes.ts';
+import type { AuthMember } from '../../member/auth/auth-member.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { BadRequest, type Target } from './target.ts';
 
 export type LockAuth = Pick<AuthMember, 'callerOf' | 'nameOf' | 'allow'>;
 

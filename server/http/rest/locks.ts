@@ -7,22 +7,22 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
   LeaseRevokeRequest,
-} from '@quorate/proto/etcd/lease.js';
-import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import type { Logger } from '../../lib/logger.js';
-import { AS_MEMBER } from '../../member/member.js';
-import { audit } from '../../member/auth/audit.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
-import { type Exchange, reply } from '../reply.js';
-import { text } from '../routes.js';
-import { acquireLock, type HeldLock } from './acquisition.js';
-import type { LockDeps } from './attempts.js';
-import { CallFailed, type Calls } from './calls.js';
-import { lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.js';
-import { findHolder, isRestHolder } from './lock-holders.js';
-import { revokeWithRetry } from './lock-leases.js';
-import { lockName } from './lock-names.js';
-import { BadRequest, leaseText, type Target } from './target.js';
+} from '../../../proto/gen/etcd/lease.ts';
+import { CoordinationDefinition, GrantDescribeRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { AS_MEMBER } from '../../member/member.ts';
+import { audit } from '../../member/auth/audit.ts';
+import type { GrantEntry } from '../../state/model/grant-entry.ts';
+import { type Exchange, reply } from '../reply.ts';
+import { text } from '../routes.ts';
+import { acquireLock, type HeldLock } from './acquisition.ts';
+import type { LockDeps } from './attempts.ts';
+import { CallFailed, type Calls } from './calls.ts';
+import { lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.ts';
+import { findHolder, isRestHolder } from './lock-holders.ts';
+import { revokeWithRetry } from './lock-leases.ts';
+import { lockName } from './lock-names.ts';
+import { BadRequest, leaseText, type Target } from './target.ts';
 
 const { describe } = CoordinationDefinition.methods;
 const { leaseRevoke, leaseKeepAlive } = LeaseDefinition.methods;

@@ -1,11 +1,11 @@
 /** Checks every REST request for parts that its route would ignore, and for a name that is probably a mistake. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { looksLikeFullName } from '#common/lock-names.js';
-import type { Clock } from '../../lib/clock.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import type { Logger } from '../../lib/logger.js';
-import type { Exchange } from '../reply.js';
-import { BadRequest, type Target } from './target.js';
+import { looksLikeFullName } from '../../../common/lock-names.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { Exchange } from '../reply.ts';
+import { BadRequest, type Target } from './target.ts';
 
 /** How a route uses its request. Each trait is false by default. */
 export interface RouteTraits {

@@ -1,23 +1,23 @@
 /** The REST API for keys, watches, locks and elections. It calls the same services as gRPC clients do. */
-import { oneLine } from '#common/control-characters.js';
-import type { Logger } from '../../lib/logger.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { localStatusOf } from '../../rpc/call/in-process.js';
-import { BadBody, readBody } from '../body.js';
-import type { ApiDeps } from '../caller.js';
-import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
-import { text } from '../routes.js';
-import { addOrAppend } from './add-and-append.js';
-import type { LockDeps } from './attempts.js';
-import { CallFailed, Calls, replyWithFailure } from './calls.js';
-import { showLeader } from './elections.js';
-import { extendExpiring, releaseExpiring, takeExpiring } from './expiring-locks.js';
-import { deleteKey, readKey, writeKey } from './keys.js';
-import { listKeys } from './list.js';
-import { releaseLock, renewLock, showLock, takeLock } from './locks.js';
-import { RequestCheck, type RouteTraits } from './request-check.js';
-import { BadRequest, Target } from './target.js';
-import { type WatchDeps, watchKeys } from './watch.js';
+import { oneLine } from '../../../common/control-characters.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { localStatusOf } from '../../rpc/call/in-process.ts';
+import { BadBody, readBody } from '../body.ts';
+import type { ApiDeps } from '../caller.ts';
+import { type Exchange, reply, replyAndDiscardRequest } from '../reply.ts';
+import { text } from '../routes.ts';
+import { addOrAppend } from './add-and-append.ts';
+import type { LockDeps } from './attempts.ts';
+import { CallFailed, Calls, replyWithFailure } from './calls.ts';
+import { showLeader } from './elections.ts';
+import { extendExpiring, releaseExpiring, takeExpiring } from './expiring-locks.ts';
+import { deleteKey, readKey, writeKey } from './keys.ts';
+import { listKeys } from './list.ts';
+import { releaseLock, renewLock, showLock, takeLock } from './locks.ts';
+import { RequestCheck, type RouteTraits } from './request-check.ts';
+import { BadRequest, Target } from './target.ts';
+import { type WatchDeps, watchKeys } from './watch.ts';
 
 export type RestApiDeps = ApiDeps & LockDeps & WatchDeps & { readonly logger: Logger };
 

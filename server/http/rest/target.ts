@@ -1,5 +1,5 @@
 /** Parses the path and query of a REST request, such as `/kv/some%2Fkey?ttl=30`. Keys are bytes, not text. */
-import { ownCopy } from '#common/own-copy.js';
+import { ownCopy } from '../../../common/own-copy.ts';
 
 /** The request is invalid, and was not executed. */
 export class BadRequest extends Error {

@@ -2,19 +2,19 @@
  * The REST endpoint GET /watch/KEY: streams the changes of a key or prefix as server-sent events. The event ID is the
  * revision, so a client that reconnects with `Last-Event-ID` misses nothing.
  */
-import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import { WatchCreateRequest, WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
-import { endOfPrefix } from '#common/key-range.js';
-import { ownCopy } from '#common/own-copy.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { QuorateError } from '../../lib/quorate-error.js';
-import { localStatusOf, type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
-import type { Exchange } from '../reply.js';
-import type { Failure } from '../statuses.js';
-import { type Calls, replyWithFailure } from './calls.js';
-import { jsonBytes, keyJson } from './key-json.js';
-import { BadRequest, type Target } from './target.js';
+import { KVDefinition, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import { type Event, Event_EventType } from '../../../proto/gen/etcd/mvcc.ts';
+import { WatchCreateRequest, WatchDefinition, WatchRequest, WatchResponse } from '../../../proto/gen/etcd/watch.ts';
+import { endOfPrefix } from '../../../common/key-range.ts';
+import { ownCopy } from '../../../common/own-copy.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { QuorateError } from '../../lib/quorate-error.ts';
+import { localStatusOf, type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.ts';
+import type { Exchange } from '../reply.ts';
+import type { Failure } from '../statuses.ts';
+import { type Calls, replyWithFailure } from './calls.ts';
+import { jsonBytes, keyJson } from './key-json.ts';
+import { BadRequest, type Target } from './target.ts';
 
 const HEARTBEAT_MS = 15_000;
 

@@ -2,9 +2,9 @@
  * The audit log: one line for each backup, each action of the web console, each forced release over REST, and each call that
  * rpc/access-rules.ts marks as a `change`.
  */
-import type { Logger } from '../../lib/logger.js';
-import { traceFields } from '../../lib/trace-context.js';
-import type { Credentials } from './auth-member.js';
+import type { Logger } from '../../lib/logger.ts';
+import { traceFields } from '../../lib/trace-context.ts';
+import type { Credentials } from './auth-member.ts';
 
 export interface AuditedCall {
   /** The gRPC method path: `/package.Service/Method`, `/console/ACTION`, or `DELETE /locks`. */

@@ -2,21 +2,21 @@
  * Serves authentication, authorization and user and role management. As in member.ts, a failed request can have taken
  * effect only if its error is OUTCOME_UNKNOWN.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { AuthChange } from '../../state/model/command.js';
-import type { RoleRecord, UserRecord } from '../../state/model/auth-records.js';
-import type { AuthView } from '../../state/auth/auth-table.js';
-import type { Action } from '../../state/auth/authorize.js';
-import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
-import { type Login, Logins, type LoginsDeps } from './logins.js';
-import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
-import { outcomeToError, type MemberDeps, Requests } from '../requests.js';
-import type { Secrets } from './secrets.js';
-import type { TokenScheme } from './tokens.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { AuthChange } from '../../state/model/command.ts';
+import type { RoleRecord, UserRecord } from '../../state/model/auth-records.ts';
+import type { AuthView } from '../../state/auth/auth-table.ts';
+import type { Action } from '../../state/auth/authorize.ts';
+import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.ts';
+import { type Login, Logins, type LoginsDeps } from './logins.ts';
+import { type Header, LINEARIZABLE, type RequestOptions } from '../member.ts';
+import { outcomeToError, type MemberDeps, Requests } from '../requests.ts';
+import type { Secrets } from './secrets.ts';
+import type { TokenScheme } from './tokens.ts';
 
 /** The identifying data that arrives with a call. */
 export interface Credentials {

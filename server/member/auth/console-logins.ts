@@ -3,9 +3,9 @@
  * logins, the least recently used ones end. No revocation is dropped before it expires, because that could revive a
  * token: with too many of them, new logins are refused.
  */
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Caller } from '../../state/model/caller.js';
-import { hasExpired, type TokenExtension } from './token-extensions.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { hasExpired, type TokenExtension } from './token-extensions.ts';
 
 export interface ConsoleLogin extends TokenExtension {
   readonly caller: Caller;

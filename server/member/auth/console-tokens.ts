@@ -2,15 +2,15 @@
  * Adds the tokens of the web console to a token scheme. Each login has its own token, which a logout revokes. The login's
  * record in console-logins.ts keeps the token valid, so a login ends if all members lose that record.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { UserRecord } from '../../state/model/auth-records.js';
-import type { AuthView } from '../../state/auth/auth-table.js';
-import type { Caller } from '../../state/model/caller.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
-import { ConsoleLogins } from './console-logins.js';
-import type { Secrets } from './secrets.js';
-import { hasExpired } from './token-extensions.js';
-import type { TokenScheme } from './tokens.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { UserRecord } from '../../state/model/auth-records.ts';
+import type { AuthView } from '../../state/auth/auth-table.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.ts';
+import { ConsoleLogins } from './console-logins.ts';
+import type { Secrets } from './secrets.ts';
+import { hasExpired } from './token-extensions.ts';
+import type { TokenScheme } from './tokens.ts';
 
 export interface ConsoleTokensDeps {
   /** Issues and verifies all other tokens. */

@@ -6,13 +6,13 @@
  * published URL shows that a cluster is in use. There the operator must enable authentication, because doing so rejects
  * every running client without credentials.
  */
-import type { Timer } from '../../lib/clock.js';
-import { messageOf, QuorateError } from '../../lib/quorate-error.js';
-import { ROOT } from '../../state/model/auth-records.js';
-import type { AuthChange } from '../../state/model/command.js';
-import { AS_MEMBER, LINEARIZABLE } from '../member.js';
-import { Requests } from '../requests.js';
-import type { AuthMemberDeps } from './auth-member.js';
+import type { Timer } from '../../lib/clock.ts';
+import { messageOf, QuorateError } from '../../lib/quorate-error.ts';
+import { ROOT } from '../../state/model/auth-records.ts';
+import type { AuthChange } from '../../state/model/command.ts';
+import { AS_MEMBER, LINEARIZABLE } from '../member.ts';
+import { Requests } from '../requests.ts';
+import type { AuthMemberDeps } from './auth-member.ts';
 
 type InitialRootDeps = Omit<AuthMemberDeps, 'tokens'>;
 

@@ -1,7 +1,7 @@
 /** Rate-limits failed logins: per user and client host, and per client host. */
-import type { Clock } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { NAME_LENGTH_MAX } from '../../state/auth/auth-limits.js';
+import type { Clock } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { NAME_LENGTH_MAX } from '../../state/auth/auth-limits.ts';
 
 const PERIOD_MS = 60_000;
 export const FAILURES_OF_USER_MAX = 20;

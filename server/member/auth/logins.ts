@@ -2,14 +2,14 @@
  * Verifies passwords. Hashing is deliberately slow, so only a few checks run at a time, off the event loop. Recent
  * results are cached, so a repeated login with the same password is fast.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { createLruCache } from './lru-cache.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import type { UserRecord } from '../../state/model/auth-records.js';
-import { stripPort, LoginLimits } from './login-limits.js';
-import type { Secrets } from './secrets.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { createLruCache } from './lru-cache.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import type { UserRecord } from '../../state/model/auth-records.ts';
+import { stripPort, LoginLimits } from './login-limits.ts';
+import type { Secrets } from './secrets.ts';
 
 export interface LoginsDeps {
   readonly secrets: Secrets;

@@ -1,5 +1,5 @@
 /** The cryptographic operations for passwords and tokens. server/secrets implements them. */
-import type { ByteString } from '../../lib/bytes.js';
+import type { ByteString } from '../../lib/bytes.ts';
 
 export interface Secrets {
   /** Hashes a password for storage. Deliberately slow, and runs off the event loop. */

@@ -1,6 +1,6 @@
 /** Records how far their uses, on this member or on its peers, have extended auth tokens beyond their signed expiry. */
-import { createLruCache } from './lru-cache.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
+import { createLruCache } from './lru-cache.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.ts';
 
 export interface TokenExtension {
   /** The token without its signature, so that an extension cannot serve as a credential. */

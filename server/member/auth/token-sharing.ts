@@ -3,12 +3,12 @@
  * failover, and a revoked one is valid nowhere. They bypass the log, because losing them costs only a login. After a
  * start or a failed request, two members exchange all their records.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
-import { PeriodicTask } from '../periodic-task.js';
-import type { ConsoleLogin, ConsoleLogins } from './console-logins.js';
-import type { TokenExtension, TokenExtensions } from './token-extensions.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.ts';
+import { PeriodicTask } from '../periodic-task.ts';
+import type { ConsoleLogin, ConsoleLogins } from './console-logins.ts';
+import type { TokenExtension, TokenExtensions } from './token-extensions.ts';
 
 interface SharedExtensions {
   readonly tokenExtensions: TokenExtension[];

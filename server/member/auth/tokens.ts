@@ -3,13 +3,13 @@
  * clock, and is signed with a replicated key. As in etcd, each use extends its life. token-sharing.ts passes the
  * extensions to the other members.
  */
-import { createLruCache } from './lru-cache.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { UserRecord } from '../../state/model/auth-records.js';
-import type { AuthView } from '../../state/auth/auth-table.js';
-import type { Caller } from '../../state/model/caller.js';
-import type { Secrets } from './secrets.js';
-import { hasExpired, TokenExtensions } from './token-extensions.js';
+import { createLruCache } from './lru-cache.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { UserRecord } from '../../state/model/auth-records.ts';
+import type { AuthView } from '../../state/auth/auth-table.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import type { Secrets } from './secrets.ts';
+import { hasExpired, TokenExtensions } from './token-extensions.ts';
 
 /** Issues and verifies auth tokens. `timeMs` is the current time on the cluster's replicated clock. */
 export interface TokenScheme {

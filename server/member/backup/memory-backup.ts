@@ -2,15 +2,15 @@
  * Makes a backup without reading the disk, for a member whose data directory is damaged. Its memory may be the last
  * copy of the data, so the backup fails rather than exhaust the heap.
  */
-import { type Clock, yieldToEventLoop } from '../../lib/clock.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { HEAP_GUARANTEED } from '../../lib/memory-budget.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { KEY_BYTES, stringBytes } from '../../state/heap-bytes.js';
-import type { Applied, StateWrite } from '../../state/model/result.js';
-import type { BackupReader, MemberStore } from '../../storage/member-store.js';
-import { StateImage } from './state-image.js';
+import { type Clock, yieldToEventLoop } from '../../lib/clock.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { HEAP_GUARANTEED } from '../../lib/memory-budget.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { KEY_BYTES, stringBytes } from '../../state/heap-bytes.ts';
+import type { Applied, StateWrite } from '../../state/model/result.ts';
+import type { BackupReader, MemberStore } from '../../storage/member-store.ts';
+import { StateImage } from './state-image.ts';
 
 export interface MemoryBackupDeps {
   readonly node: RaftNode;

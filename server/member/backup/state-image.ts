@@ -3,16 +3,16 @@
  * state machine's immutable objects and copies no value. Old values exist only on disk, so the image has the state as
  * it would be after a compaction at its revision.
  */
-import { assert } from '#common/assert.js';
-import { type ByteString, compareBigints } from '../../lib/bytes.js';
-import { LargeMap } from '../../lib/large-map.js';
-import { type Run, SortedRuns } from '../../lib/sorted-runs.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
-import type { Event, KeyValue, LeaseInfo, PutRevision, StateWrite } from '../../state/model/result.js';
-import { isInMemory, type KeyHistory } from '../../state/mvcc/key-history.js';
-import { afterAllOf, FIRST_REVISION } from '../../state/mvcc/revision.js';
-import { tombstone } from '../../state/mvcc/revision-writer.js';
-import type { StateMachine } from '../../state/state-machine.js';
+import { assert } from '../../../common/assert.ts';
+import { type ByteString, compareBigints } from '../../lib/bytes.ts';
+import { LargeMap } from '../../lib/large-map.ts';
+import { type Run, SortedRuns } from '../../lib/sorted-runs.ts';
+import type { GrantEntry } from '../../state/model/grant-entry.ts';
+import type { Event, KeyValue, LeaseInfo, PutRevision, StateWrite } from '../../state/model/result.ts';
+import { isInMemory, type KeyHistory } from '../../state/mvcc/key-history.ts';
+import { afterAllOf, FIRST_REVISION } from '../../state/mvcc/revision.ts';
+import { tombstone } from '../../state/mvcc/revision-writer.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
 
 /** The number of keys, leases or locks that are collected and sorted without yielding to the event loop. */
 const RUN_ITEMS = 4_096;

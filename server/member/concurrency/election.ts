@@ -1,9 +1,9 @@
 /** Implements etcd's election service on top of KeyQueue: campaign, proclaim, resign, leader and observe. */
-import type { ByteString } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { TxnOp } from '../../state/model/command.js';
-import type { KeyValue } from '../../state/model/result.js';
-import type { Header, RequestOptions, TxnReply } from '../member.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { TxnOp } from '../../state/model/command.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import type { Header, RequestOptions, TxnReply } from '../member.ts';
 import {
   callerIn,
   createdAt,
@@ -13,8 +13,8 @@ import {
   type Ownership,
   putCommand,
   retryRead,
-} from './key-queue.js';
-import { toWatchSpec, watchOutputs } from '../watch/watch-outputs.js';
+} from './key-queue.ts';
+import { toWatchSpec, watchOutputs } from '../watch/watch-outputs.ts';
 
 export interface Leadership {
   readonly key: ByteString;

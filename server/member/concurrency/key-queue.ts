@@ -6,14 +6,14 @@
  * - Ownership is reported only after one transaction has read both the caller's key and its predecessors.
  * - A call that reuses an existing key rewrites it, so a late cleanup by an earlier call does not delete it.
  */
-import { orAborted } from '../../lib/aborted.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Compare, DeleteRangeCommand, PutCommand, RangeQuery, TxnCommand } from '../../state/model/command.js';
-import { keyQuery } from '../../state/key-query.js';
-import type { KeyValue } from '../../state/model/result.js';
-import type { Header, Member, RequestOptions, TxnReply, WatchSource } from '../member.js';
-import { toWatchSpec, watchOutputs } from '../watch/watch-outputs.js';
+import { orAborted } from '../../lib/aborted.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Compare, DeleteRangeCommand, PutCommand, RangeQuery, TxnCommand } from '../../state/model/command.ts';
+import { keyQuery } from '../../state/key-query.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import type { Header, Member, RequestOptions, TxnReply, WatchSource } from '../member.ts';
+import { toWatchSpec, watchOutputs } from '../watch/watch-outputs.ts';
 
 export interface KeyQueueDeps {
   readonly kv: Pick<Member, 'txn'>;

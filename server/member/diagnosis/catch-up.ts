@@ -2,8 +2,8 @@
  * Recognizes the log entries that a member applies late: it replays them after a restart, or the cluster committed them
  * while the member had no leader. Entries have no timestamp, so their events are left to the members that were present.
  */
-import type { RaftNode } from '../../node/raft-node.js';
-import type { LogIndex, Message } from '../../raft/types.js';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { LogIndex, Message } from '../../raft/types.ts';
 
 export class CatchUp {
   #lastLateIndex: LogIndex;

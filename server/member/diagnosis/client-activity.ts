@@ -1,12 +1,12 @@
 /** Counts the requests of the last minute by client, and logs the requests that are refused for a limit or a permission. */
-import type { Clock } from '../../lib/clock.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import type { Logger } from '../../lib/logger.js';
-import { type Sender, senderLabel } from '../../lib/owners.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Caller } from '../../state/model/caller.js';
-import type { ClientListener } from '../../stats/call-stats.js';
-import { RecentSlots } from '../../stats/recent-slots.js';
+import type { Clock } from '../../lib/clock.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { type Sender, senderLabel } from '../../lib/owners.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import type { ClientListener } from '../../stats/call-stats.ts';
+import { RecentSlots } from '../../stats/recent-slots.ts';
 
 export interface ClientLoad {
   readonly client: string;

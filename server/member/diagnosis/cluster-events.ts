@@ -1,7 +1,7 @@
 /** A bounded log of the cluster events that this member has observed. It is in memory only, so a restart clears it. */
-import type { ByteString } from '../../lib/bytes.js';
-import { type Clock, wallTimeOf } from '../../lib/clock.js';
-import { groupOf, keepRare } from '../../stats/lock-groups.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import { type Clock, wallTimeOf } from '../../lib/clock.ts';
+import { groupOf, keepRare } from '../../stats/lock-groups.ts';
 
 /** The limit of all events except those about lost locks and failing items. */
 export const EVENTS_MAX = 1_000;

@@ -2,10 +2,10 @@
  * Tracks how long each peer has been silent. Followers do not talk to each other, so silence counts only while a peer
  * is disconnected or a message from it is expected: a response, or the leader's heartbeat.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { PeerStatsTable } from '../../stats/peer-stats.js';
-import { isConnected, type PeerTransport } from '../../node/ports.js';
-import type { NodeId } from '../../raft/types.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { PeerStatsTable } from '../../stats/peer-stats.ts';
+import { isConnected, type PeerTransport } from '../../node/ports.ts';
+import type { NodeId } from '../../raft/types.ts';
 
 export interface ContactsDeps {
   readonly transport: Pick<PeerTransport, 'levelOf'>;

@@ -1,21 +1,21 @@
 /** A member's diagnostic view of itself and its peers. It uses only local data, so it works without a leader. */
-import type { Advisory } from '../../lib/advisory.js';
-import type { CallTotals } from '../../stats/call-stats.js';
-import type { PrefixLoad } from '../../stats/hot-prefixes.js';
-import type { LastMinute } from '../../stats/timings.js';
-import type { Role } from '../../raft/types.js';
-import type { Caller } from '../../state/model/caller.js';
-import type { SpaceUse } from '../maintenance/space-warnings.js';
-import type { Header, RequestOptions } from '../member.js';
-import type { ClusterEvent, EventNames } from './cluster-events.js';
-import type { LoadPeriod } from './load-history.js';
-import type { SlowRequest } from './slow-requests.js';
-import type { ClientLoad } from './client-activity.js';
-import type { OwnedLeases, ResourceUse } from './resource-owners.js';
-import type { FailedCheck } from '../health.js';
+import type { Advisory } from '../../lib/advisory.ts';
+import type { CallTotals } from '../../stats/call-stats.ts';
+import type { PrefixLoad } from '../../stats/hot-prefixes.ts';
+import type { LastMinute } from '../../stats/timings.ts';
+import type { Role } from '../../raft/types.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import type { SpaceUse } from '../maintenance/space-warnings.ts';
+import type { Header, RequestOptions } from '../member.ts';
+import type { ClusterEvent, EventNames } from './cluster-events.ts';
+import type { LoadPeriod } from './load-history.ts';
+import type { SlowRequest } from './slow-requests.ts';
+import type { ClientLoad } from './client-activity.ts';
+import type { OwnedLeases, ResourceUse } from './resource-owners.ts';
+import type { FailedCheck } from '../health.ts';
 
-export type { ClusterEvent } from './cluster-events.js';
-export type { SlowRequest } from './slow-requests.js';
+export type { ClusterEvent } from './cluster-events.ts';
+export type { SlowRequest } from './slow-requests.ts';
 
 /** Properties of a member that are constant while its process runs. */
 export interface MemberIdentity {

@@ -1,12 +1,12 @@
 /** Observes Raft messages to record leader changes and election attempts, and to explain a missing leader. */
-import { formatFinding } from '#common/member-findings.js';
-import type { Clock } from '../../lib/clock.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { isVoter } from '../../raft/membership.js';
-import type { Message, NodeId, Term } from '../../raft/types.js';
-import type { ClusterEvents } from './cluster-events.js';
-import type { Contacts } from './contacts.js';
-import { durationText } from './format.js';
+import { formatFinding } from '../../../common/member-findings.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { isVoter } from '../../raft/membership.ts';
+import type { Message, NodeId, Term } from '../../raft/types.ts';
+import type { ClusterEvents } from './cluster-events.ts';
+import type { Contacts } from './contacts.ts';
+import { durationText } from './format.ts';
 
 export interface ElectionsDeps {
   readonly node: Pick<RaftNode, 'core' | 'id' | 'leader' | 'machine'>;

@@ -1,23 +1,23 @@
 /** Records cluster events: notable applied commands, membership changes, peer outages, snapshots and new warnings. */
-import { formatFinding } from '#common/member-findings.js';
-import type { Clock } from '../../lib/clock.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import type { Logger } from '../../lib/logger.js';
-import { messageOf } from '../../lib/quorate-error.js';
-import type { CommandOrigin } from '../../node/apply/state-listeners.js';
-import type { SlowLeader } from '../../node/health/slow-members.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { isLearner } from '../../raft/membership.js';
-import type { ConfState, LogIndex, NodeId } from '../../raft/types.js';
-import type { AlarmType, AuthChange, Command } from '../../state/model/command.js';
-import type { Applied, MemberInfo } from '../../state/model/result.js';
-import { PeriodicTask } from '../periodic-task.js';
-import type { CatchUp } from './catch-up.js';
-import type { ClusterEvents, EventOrigin } from './cluster-events.js';
-import type { Contact, Contacts } from './contacts.js';
-import { durationText, nameIn } from './format.js';
-import { lossCause } from './loss-cause.js';
-import { type LostHolder, LostLocks } from './lost-locks.js';
+import { formatFinding } from '../../../common/member-findings.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { messageOf } from '../../lib/quorate-error.ts';
+import type { CommandOrigin } from '../../node/apply/state-listeners.ts';
+import type { SlowLeader } from '../../node/health/slow-members.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { isLearner } from '../../raft/membership.ts';
+import type { ConfState, LogIndex, NodeId } from '../../raft/types.ts';
+import type { AlarmType, AuthChange, Command } from '../../state/model/command.ts';
+import type { Applied, MemberInfo } from '../../state/model/result.ts';
+import { PeriodicTask } from '../periodic-task.ts';
+import type { CatchUp } from './catch-up.ts';
+import type { ClusterEvents, EventOrigin } from './cluster-events.ts';
+import type { Contact, Contacts } from './contacts.ts';
+import { durationText, nameIn } from './format.ts';
+import { lossCause } from './loss-cause.ts';
+import { type LostHolder, LostLocks } from './lost-locks.ts';
 
 export interface EventRecorderDeps {
   readonly node: Pick<

@@ -1,7 +1,7 @@
 /** Formats durations and member names for events and warnings. */
-import { memberName } from '../../lib/member-name.js';
-import type { NodeId } from '../../raft/types.js';
-import type { MemberInfo } from '../../state/model/result.js';
+import { memberName } from '../../lib/member-name.ts';
+import type { NodeId } from '../../raft/types.ts';
+import type { MemberInfo } from '../../state/model/result.ts';
 
 const UNITS = [
   ['day', 86_400_000],

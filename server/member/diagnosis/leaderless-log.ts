@@ -2,9 +2,9 @@
  * Periodically logs a warning, with the reason, while there is no leader. Without it, a member that starts without a
  * quorum would log nothing after its startup message, while all its requests fail.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { PeriodicTask } from '../periodic-task.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { PeriodicTask } from '../periodic-task.ts';
 
 export interface LeaderlessLogDeps {
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;

@@ -1,7 +1,7 @@
 /** The last hour of a member's load, for the charts of the web console. It is in memory only. */
-import type { Clock } from '../../lib/clock.js';
-import type { Stats } from '../../stats/stats.js';
-import { PeriodicTask } from '../periodic-task.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Stats } from '../../stats/stats.ts';
+import { PeriodicTask } from '../periodic-task.ts';
 
 export interface LoadHistoryDeps {
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;

@@ -1,6 +1,6 @@
-import { isRestAlias } from '#common/lock-names.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { StateMachine } from '../../state/state-machine.js';
+import { isRestAlias } from '../../../common/lock-names.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
 
 /** Removes the aliases of REST locks from the lock names of one lease. */
 export function withoutAliases({ grants }: StateMachine, lease: bigint, names: readonly ByteString[]): ByteString[] {

@@ -1,6 +1,6 @@
-import { REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
-import type { Command, Stamp } from '../../state/model/command.js';
-import type { Applied } from '../../state/model/result.js';
+import { REST_ATTEMPT_PREFIX } from '../../../common/lock-names.ts';
+import type { Command, Stamp } from '../../state/model/command.ts';
+import type { Applied } from '../../state/model/result.ts';
 
 export type LossCause = 'expired' | 'revoked' | 'forced';
 

@@ -2,15 +2,15 @@
  * Reports the locks, permits and leaderships that ended without a release, as events and log lines. Losses beyond a
  * rate limit are only counted. Similar names share a limit, so a rare lock is named even during a storm of others.
  */
-import { isRestAlias } from '#common/lock-names.js';
-import { type ByteString, bytesFrom } from '../../lib/bytes.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
-import { groupOf } from '../../stats/lock-groups.js';
-import type { ClusterEvents, EventOrigin } from './cluster-events.js';
-import { durationText } from './format.js';
-import type { LossCause } from './loss-cause.js';
+import { isRestAlias } from '../../../common/lock-names.ts';
+import { type ByteString, bytesFrom } from '../../lib/bytes.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { GrantEntry } from '../../state/model/grant-entry.ts';
+import { groupOf } from '../../stats/lock-groups.ts';
+import type { ClusterEvents, EventOrigin } from './cluster-events.ts';
+import { durationText } from './format.ts';
+import type { LossCause } from './loss-cause.ts';
 
 export interface LostLocksDeps {
   readonly events: ClusterEvents;

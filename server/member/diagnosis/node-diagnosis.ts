@@ -1,23 +1,23 @@
 /** Implements Diagnosis by collecting data from the node, the store and the member's statistics. */
-import { waitAtMost } from '../../lib/clock.js';
-import { type ByteString, bytesFrom } from '../../lib/bytes.js';
-import type { Logger } from '../../lib/logger.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Stats } from '../../stats/stats.js';
-import type { LastMinute } from '../../stats/timings.js';
-import { isLearner } from '../../raft/membership.js';
-import type { NodeId } from '../../raft/types.js';
-import { parseRenewerLabel } from '../../lib/renewer-label.js';
-import type { Caller } from '../../state/model/caller.js';
-import { SESSIONS_MAX } from '../../state/session/session-limits.js';
-import type { MemberStore } from '../../storage/member-store.js';
-import type { PressureEvent } from '../maintenance/pressure-compaction.js';
-import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
-import { type MemberDeps, Requests } from '../requests.js';
-import { CatchUp } from './catch-up.js';
-import { type ClusterEvent, ClusterEvents, type EventNames } from './cluster-events.js';
-import { EventRecorder, LEASES_WAITING } from './event-recorder.js';
-import { Contacts } from './contacts.js';
+import { waitAtMost } from '../../lib/clock.ts';
+import { type ByteString, bytesFrom } from '../../lib/bytes.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Stats } from '../../stats/stats.ts';
+import type { LastMinute } from '../../stats/timings.ts';
+import { isLearner } from '../../raft/membership.ts';
+import type { NodeId } from '../../raft/types.ts';
+import { parseRenewerLabel } from '../../lib/renewer-label.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { SESSIONS_MAX } from '../../state/session/session-limits.ts';
+import type { MemberStore } from '../../storage/member-store.ts';
+import type { PressureEvent } from '../maintenance/pressure-compaction.ts';
+import { type Header, LINEARIZABLE, type RequestOptions } from '../member.ts';
+import { type MemberDeps, Requests } from '../requests.ts';
+import { CatchUp } from './catch-up.ts';
+import { type ClusterEvent, ClusterEvents, type EventNames } from './cluster-events.ts';
+import { EventRecorder, LEASES_WAITING } from './event-recorder.ts';
+import { Contacts } from './contacts.ts';
 import {
   type Diagnosis,
   type MemberReport,
@@ -26,19 +26,19 @@ import {
   type Renewal,
   RENEWALS_MAX,
   type SpaceReport,
-} from './diagnosis.js';
-import { Elections } from './elections.js';
-import { LeaderlessLog } from './leaderless-log.js';
-import type { LostHolder } from './lost-locks.js';
-import { LoadHistory, type LoadPeriod } from './load-history.js';
-import type { TransportTap } from './transport-tap.js';
-import { SlowCauses } from './slow-causes.js';
-import { SlowLog } from './slow-log.js';
-import { SlowRequests } from './slow-requests.js';
-import { nameIn } from './format.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { ClientActivity } from './client-activity.js';
-import { type OwnedLeases, ownedLeases, resourceUses } from './resource-owners.js';
+} from './diagnosis.ts';
+import { Elections } from './elections.ts';
+import { LeaderlessLog } from './leaderless-log.ts';
+import type { LostHolder } from './lost-locks.ts';
+import { LoadHistory, type LoadPeriod } from './load-history.ts';
+import type { TransportTap } from './transport-tap.ts';
+import { SlowCauses } from './slow-causes.ts';
+import { SlowLog } from './slow-log.ts';
+import { SlowRequests } from './slow-requests.ts';
+import { nameIn } from './format.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { ClientActivity } from './client-activity.ts';
+import { type OwnedLeases, ownedLeases, resourceUses } from './resource-owners.ts';
 
 export interface NodeDiagnosisDeps extends MemberDeps {
   readonly store: Pick<MemberStore, 'allocatedBytes'>;

@@ -1,12 +1,12 @@
 /** Reports the largest owner of each limited resource, and the leases of one owner. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { HEAP_FULL } from '../../lib/memory-budget.js';
-import { isHeapReserved, limitFor, type Owner, type OwnerTally } from '../../lib/owners.js';
-import { ownerOfLease } from '../../state/lease/lease-table.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import { labelOf, STATE_LIMITS } from '../owner-limits.js';
-import { withoutAliases } from './lock-aliases.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { HEAP_FULL } from '../../lib/memory-budget.ts';
+import { isHeapReserved, limitFor, type Owner, type OwnerTally } from '../../lib/owners.ts';
+import { ownerOfLease } from '../../state/lease/lease-table.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { labelOf, STATE_LIMITS } from '../owner-limits.ts';
+import { withoutAliases } from './lock-aliases.ts';
 
 /** See `ResourceUse` in diagnosis.proto. */
 export interface ResourceUse {

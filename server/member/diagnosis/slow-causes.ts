@@ -1,5 +1,5 @@
 /** Records recent periods that delay requests: no leader, slow disk syncs, and a blocked event loop. */
-import type { Clock } from '../../lib/clock.js';
+import type { Clock } from '../../lib/clock.ts';
 
 export type SlowCause = 'leader' | 'disk' | 'process';
 

@@ -2,10 +2,10 @@
  * Logs slow requests with their main cause. The first slow request of a method is logged at once. Those in the next ten
  * seconds are summarized in one line, with their count and the slowest of them.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { traceFields } from '../../lib/trace-context.js';
-import type { SlowCall } from '../../stats/call-stats.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { traceFields } from '../../lib/trace-context.ts';
+import type { SlowCall } from '../../stats/call-stats.ts';
 
 export interface SlowLogDeps {
   readonly clock: Pick<Clock, 'setTimer'>;

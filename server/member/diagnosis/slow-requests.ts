@@ -1,9 +1,9 @@
 /** Keeps the slowest requests of the last hour, each with its main cause. */
-import { type Clock, wallTimeOf } from '../../lib/clock.js';
-import type { CallStats, SlowCall } from '../../stats/call-stats.js';
-import { RecentSlots } from '../../stats/recent-slots.js';
-import type { SlowCause, SlowCauses } from './slow-causes.js';
-import type { SlowLog } from './slow-log.js';
+import { type Clock, wallTimeOf } from '../../lib/clock.ts';
+import type { CallStats, SlowCall } from '../../stats/call-stats.ts';
+import { RecentSlots } from '../../stats/recent-slots.ts';
+import type { SlowCause, SlowCauses } from './slow-causes.ts';
+import type { SlowLog } from './slow-log.ts';
 
 export interface SlowRequest {
   /** The gRPC method path (/package.Service/Method), or the kind of a session request. */

@@ -2,8 +2,8 @@
  * Wraps the peer transport to let a listener observe Raft messages and snapshot transfers, which reveal more about
  * elections than the node's state does. The traffic passes through unchanged.
  */
-import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.js';
-import type { LogIndex, Message, NodeId } from '../../raft/types.js';
+import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.ts';
+import type { LogIndex, Message, NodeId } from '../../raft/types.ts';
 
 export interface TransportListener {
   sent(to: NodeId, message: Message): void;

@@ -3,14 +3,14 @@
  * compacts. The cursor of a change feed holds the
  * compaction back, until the history is HOLD_FACTOR times as long as configured.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { type Member, AS_MEMBER } from '../member.js';
-import { PeriodicTask } from '../periodic-task.js';
-import { FeedCursors } from './feed-cursors.js';
-import type { RevisionTimes } from './revision-times.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { type Member, AS_MEMBER } from '../member.ts';
+import { PeriodicTask } from '../periodic-task.ts';
+import { FeedCursors } from './feed-cursors.ts';
+import type { RevisionTimes } from './revision-times.ts';
 
 /** How much history to keep: by age in `ms`, or as a number of `revisions`. If both are 0, all history is kept. */
 export interface Retention {

@@ -2,13 +2,13 @@
  * Defragments the store automatically when nearly half of its size on disk is unused. The storage engine on its own
  * reclaims the space of compacted history only while it is being written to.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import type { Random } from '../../lib/random.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { MemberStore } from '../../storage/member-store.js';
-import type { Admin } from '../member.js';
-import { PeriodicTask } from '../periodic-task.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { Random } from '../../lib/random.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { MemberStore } from '../../storage/member-store.ts';
+import type { Admin } from '../member.ts';
+import { PeriodicTask } from '../periodic-task.ts';
 
 const CHECK_INTERVAL_MS = 60_000;
 /** Smaller stores are never defragmented: the engine's write-ahead log dominates their size. */

@@ -2,11 +2,11 @@
  * Finds the cursors of change feeds. A cursor is an ordinary key behind any namespace, so that a feed needs no permission
  * outside its own prefix. The search therefore visits all existing keys.
  */
-import { cursorRevision, isCursorKey } from '#common/recipes/feed.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { Clock } from '../../lib/clock.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { KeyValue } from '../../state/model/result.js';
+import { cursorRevision, isCursorKey } from '../../../common/recipes/feed.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { KeyValue } from '../../state/model/result.ts';
 
 const SLICE_KEYS = 4_096;
 

@@ -2,17 +2,17 @@
  * Compacts the oldest history before it fills the heap, the disk or the quota. The leader proposes the compaction. So does
  * a follower that has less room than the leader, because only that follower knows its own heap and disk.
  */
-import { type Clock, yieldToEventLoop } from '../../lib/clock.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import type { Logger } from '../../lib/logger.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Gain } from '../../state/mvcc/history-profile.js';
-import { NO_SIZE } from '../../state/mvcc/store-size.js';
-import { RESERVE_WRITTEN_BYTES } from '../../state/reserve.js';
-import { AS_MEMBER, type Member } from '../member.js';
-import { FeedCursors } from './feed-cursors.js';
-import { DISK_ENOUGH, type Resource, type Space } from './space.js';
+import { type Clock, yieldToEventLoop } from '../../lib/clock.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Gain } from '../../state/mvcc/history-profile.ts';
+import { NO_SIZE } from '../../state/mvcc/store-size.ts';
+import { RESERVE_WRITTEN_BYTES } from '../../state/reserve.ts';
+import { AS_MEMBER, type Member } from '../member.ts';
+import { FeedCursors } from './feed-cursors.ts';
+import { DISK_ENOUGH, type Resource, type Space } from './space.ts';
 
 // Fractions of the level at which the member raises the NOSPACE alarm.
 

@@ -3,9 +3,9 @@
  * the reserve during a NOSPACE alarm. The member that receives a write decides by its keys and operations, so clients
  * need not mark it. Only the result is logged, so these rules may change without a feature level.
  */
-import type { Command, EnqueueOp, PlainOp, ReserveUse, TxnOp } from '../../state/model/command.js';
-import { opsThatNeedSpace } from '../../state/reserve.js';
-import { isFeedCursor } from './feed-cursors.js';
+import type { Command, EnqueueOp, PlainOp, ReserveUse, TxnOp } from '../../state/model/command.ts';
+import { opsThatNeedSpace } from '../../state/reserve.ts';
+import { isFeedCursor } from './feed-cursors.ts';
 
 /** A key can have any namespace before it, so only its end is matched. The SDK's names fit into this many bytes. */
 const KEY_END_BYTES = 320;

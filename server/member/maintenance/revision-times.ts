@@ -3,10 +3,10 @@
  * The samples are saved, so that a member that restarts more often than the retention period still knows their age.
  * Ages count only the time in which the member ran. Only the wall clock could measure the rest, and it can be wrong at boot.
  */
-import { countLeading } from '../../lib/binary-search.js';
-import type { Clock } from '../../lib/clock.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { PeriodicTask } from '../periodic-task.js';
+import { countLeading } from '../../lib/binary-search.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { PeriodicTask } from '../periodic-task.ts';
 
 /** The store had reached `revision` at least `ageMs` before the sample was saved. */
 export interface RevisionTime {

@@ -2,15 +2,15 @@
  * Raises the NOSPACE alarm when this member runs out of quota, disk or memory, and clears it when there is enough
  * again. The state machine decides which writes an alarm blocks, so all members agree; see state/alarms.ts.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { memberName } from '../../lib/member-name.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { type AlarmChange, type Admin, AS_MEMBER } from '../member.js';
-import { GAIN_MIN, PressureCompaction, type PressureOptions } from './pressure-compaction.js';
-import { type DiskUsage, RESOURCES, Space, type SpaceDeps } from './space.js';
-import { lastingShare, type SpaceUse, SpaceWarnings } from './space-warnings.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { memberName } from '../../lib/member-name.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { type AlarmChange, type Admin, AS_MEMBER } from '../member.ts';
+import { GAIN_MIN, PressureCompaction, type PressureOptions } from './pressure-compaction.ts';
+import { type DiskUsage, RESOURCES, Space, type SpaceDeps } from './space.ts';
+import { lastingShare, type SpaceUse, SpaceWarnings } from './space-warnings.ts';
 
 const CHECK_INTERVAL_MS = 200;
 /** How long the alarm waits for a compaction that would free enough space. */

@@ -1,8 +1,8 @@
 /** Warns in the log and in the member's status before space runs out. History that will be compacted in time is no reason. */
-import { formatFinding } from '#common/member-findings.js';
-import type { Logger } from '../../lib/logger.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Resource, Space } from './space.js';
+import { formatFinding } from '../../../common/member-findings.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Resource, Space } from './space.ts';
 
 const WARNED_SHARES = [0.9, 0.75];
 /** Warn when history exceeds both this size and the live data: the operator may not know that history is retained. */

@@ -2,12 +2,12 @@
  * Measures this member's use of its quota, its disk and its heap, each as a fraction where 1 means full. Before the
  * disk is full, it has the storage engine reclaim the space of deleted data.
  */
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { shareOf } from '../../lib/memory-budget.js';
-import { FILLING_SHARE } from '../../lib/owners.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { NO_SIZE, type Size } from '../../state/mvcc/store-size.js';
-import type { MemberStore } from '../../storage/member-store.js';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { shareOf } from '../../lib/memory-budget.ts';
+import { FILLING_SHARE } from '../../lib/owners.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { NO_SIZE, type Size } from '../../state/mvcc/store-size.ts';
+import type { MemberStore } from '../../storage/member-store.ts';
 
 export const RESOURCES = ['quota', 'disk', 'memory'] as const;
 export type Resource = (typeof RESOURCES)[number];

@@ -2,11 +2,11 @@
  * Keeps history for watchers that were synced and fell behind only because of the member's memory limits. A compaction
  * takes effect for all other readers, but the records that these watchers need are removed later.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Pin } from '../../state/mvcc/pins.js';
-import { HOLD_MS_MAX, STALL_CHECK_MS, STALLED_MS_MAX } from '../../watch/watch-limits.js';
-import type { StreamWatcher } from '../../watch/watch-stream.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Pin } from '../../state/mvcc/pins.ts';
+import { HOLD_MS_MAX, STALL_CHECK_MS, STALLED_MS_MAX } from '../../watch/watch-limits.ts';
+import type { StreamWatcher } from '../../watch/watch-stream.ts';
 
 export class HistoryHolds {
   readonly #node: Pick<RaftNode, 'machine'>;

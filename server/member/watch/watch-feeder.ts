@@ -2,20 +2,20 @@
  * Drives the watch hub: publishes the events of applied entries, loads history for watchers that are behind, and wakes
  * the readers of streams that have output. It works in time slices and yields to the event loop between them.
  */
-import { InvariantError } from '#common/assert.js';
-import type { Clock } from '../../lib/clock.js';
-import { HeapAccount } from '../../lib/heap-account.js';
-import { explained } from '../../state/auth/denial.js';
-import { NOBODY } from '../../state/model/caller.js';
-import type { MemberStore } from '../../storage/member-store.js';
-import type { Audience } from '../../watch/audience.js';
-import { type HubOptions, WatchHub } from '../../watch/watch-hub.js';
-import type { StreamReader, StreamWatcher, WatchStream } from '../../watch/watch-stream.js';
-import { LIMITS } from '../../node/limits.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { HistoryHolds } from './history-holds.js';
-import { WatchHistory } from './watch-history.js';
-import { ownerLabel, type Sender, senderLabel } from '../../lib/owners.js';
+import { InvariantError } from '../../../common/assert.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { HeapAccount } from '../../lib/heap-account.ts';
+import { explained } from '../../state/auth/denial.ts';
+import { NOBODY } from '../../state/model/caller.ts';
+import type { MemberStore } from '../../storage/member-store.ts';
+import type { Audience } from '../../watch/audience.ts';
+import { type HubOptions, WatchHub } from '../../watch/watch-hub.ts';
+import type { StreamReader, StreamWatcher, WatchStream } from '../../watch/watch-stream.ts';
+import { LIMITS } from '../../node/limits.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { HistoryHolds } from './history-holds.ts';
+import { WatchHistory } from './watch-history.ts';
+import { ownerLabel, type Sender, senderLabel } from '../../lib/owners.ts';
 
 /** A slice of history may take this much heap however full the heap is, so that watchers keep catching up. */
 const SLICE_BYTES_MIN = 64 * 1024;

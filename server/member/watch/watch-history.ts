@@ -2,18 +2,18 @@
  * Reads history from the store and turns it back into watch events, in slices of limited size. A slice holds whole
  * revisions, or a part of one revision that is too large.
  */
-import { tombstone } from '../../state/mvcc/revision-writer.js';
-import { afterAllOf } from '../../state/mvcc/revision.js';
-import { keyQuery } from '../../state/key-query.js';
-import type { RangeCursor } from '../../state/mvcc/range-cursor.js';
-import type { Event, KeyValue } from '../../state/model/result.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import type { MemberStore, StoredRevision } from '../../storage/member-store.js';
-import type { Audience, HistorySlice } from '../../watch/audience.js';
-import { estimateEventBytes, EVENT_OBJECTS_BYTES } from '../../watch/event-run.js';
-import type { WatchLimits } from '../../watch/watch-limits.js';
-import { LIMITS } from '../../node/limits.js';
-import type { RaftNode } from '../../node/raft-node.js';
+import { tombstone } from '../../state/mvcc/revision-writer.ts';
+import { afterAllOf } from '../../state/mvcc/revision.ts';
+import { keyQuery } from '../../state/key-query.ts';
+import type { RangeCursor } from '../../state/mvcc/range-cursor.ts';
+import type { Event, KeyValue } from '../../state/model/result.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { MemberStore, StoredRevision } from '../../storage/member-store.ts';
+import type { Audience, HistorySlice } from '../../watch/audience.ts';
+import { estimateEventBytes, EVENT_OBJECTS_BYTES } from '../../watch/event-run.ts';
+import type { WatchLimits } from '../../watch/watch-limits.ts';
+import { LIMITS } from '../../node/limits.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
 
 interface RecordSlice extends Omit<HistorySlice, 'events'> {
   readonly records: readonly StoredRevision[];

@@ -1,9 +1,9 @@
 /** Adapts a watch stream to `for await`, for the lock and election services that run inside the member. */
-import { abortError } from '../../lib/aborted.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { RequestOptions, WatchOutput, WatchRefusal, WatchSource, WatchSpec } from '../member.js';
-import { isWatchFault } from '../member.js';
+import { abortError } from '../../lib/aborted.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { RequestOptions, WatchOutput, WatchRefusal, WatchSource, WatchSpec } from '../member.ts';
+import { isWatchFault } from '../member.ts';
 
 /**
  * Yields the output of the watchers in `specs` until the consumer stops. Throws the abort error, an auth error, STOPPED

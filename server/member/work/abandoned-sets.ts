@@ -3,13 +3,13 @@
  * has no trace of such a set. A worker that stops or throws revokes its lease. Its application knows, so the set is not
  * reported.
  */
-import { layoutPattern, PARTITIONS_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Event } from '../../state/model/result.js';
-import { type RecipeObject, recipeObject } from '../recipe-index.js';
-import { itemKeysOf } from './work-set.js';
+import { layoutPattern, PARTITIONS_LAYOUT, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { decodeWorker, WORKERS } from '../../../common/recipes/sets.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Event } from '../../state/model/result.ts';
+import { type RecipeObject, recipeObject } from '../recipe-index.ts';
+import { itemKeysOf } from './work-set.ts';
 import {
   countUnder,
   type ForeignKeys,
@@ -19,7 +19,7 @@ import {
   STUCK_MS,
   type StuckWork,
   type WorkState,
-} from './work-state.js';
+} from './work-state.ts';
 
 /** Beyond this many sets, the oldest is forgotten. */
 export const ABANDONED_SETS_MAX = 200;

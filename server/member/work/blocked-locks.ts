@@ -2,17 +2,17 @@
  * Finds the locks whose requests keep timing out behind one holder. Each withdrawal of a waiter is a log entry, so every
  * member sees the timeouts of all clients, also those of the REST API. A try-lock never waits.
  */
-import { isRestAlias } from '#common/lock-names.js';
-import { BLOCKED_MS, SERIES_GAP_MS } from '#common/work-outcomes.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Command } from '../../state/model/command.js';
-import { type GrantEntry, hasToken, isHeld, remainingMsOf } from '../../state/model/grant-entry.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import { type LockRecipe, recipeOfLock } from '../../stats/lock-recipes.js';
-import { NamedRecords } from './named-records.js';
-import type { ReportedOutcome } from './outcome.js';
-import { clientOf, lockObject, type StuckWork } from './work-state.js';
+import { isRestAlias } from '../../../common/lock-names.ts';
+import { BLOCKED_MS, SERIES_GAP_MS } from '../../../common/work-outcomes.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Command } from '../../state/model/command.ts';
+import { type GrantEntry, hasToken, isHeld, remainingMsOf } from '../../state/model/grant-entry.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { type LockRecipe, recipeOfLock } from '../../stats/lock-recipes.ts';
+import { NamedRecords } from './named-records.ts';
+import type { ReportedOutcome } from './outcome.ts';
+import { clientOf, lockObject, type StuckWork } from './work-state.ts';
 
 export interface BlockedLocksDeps {
   readonly node: { readonly machine: Pick<StateMachine, 'grants' | 'sessions'> };

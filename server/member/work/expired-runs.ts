@@ -2,20 +2,20 @@
  * Derives the runs that have ended with the expiry of their holder's lease, which no client can report. A client that
  * was only cut off by an outage revokes its lost lease when it returns, and its expiry then no longer counts.
  */
-import { layoutPattern } from '#common/recipes/layouts.js';
-import { decodeFailure, decodeWorker, FAILURES, OWNERS, WORKERS } from '#common/recipes/sets.js';
-import { OUTCOME_NAME_BYTES_MAX } from '#common/work-outcomes.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Command, LeaseExpireCommand } from '../../state/model/command.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
-import type { Applied, Event } from '../../state/model/result.js';
-import { recipeOfLock } from '../../stats/lock-recipes.js';
-import type { FailingWork } from './failing-work.js';
-import { objectOf, type Piece, SET_LAYOUTS } from './piece.js';
-import type { Run } from './run-history.js';
-import { itemKeysOf } from './work-set.js';
-import { clientOf, recordOf, shortened } from './work-state.js';
+import { layoutPattern } from '../../../common/recipes/layouts.ts';
+import { decodeFailure, decodeWorker, FAILURES, OWNERS, WORKERS } from '../../../common/recipes/sets.ts';
+import { OUTCOME_NAME_BYTES_MAX } from '../../../common/work-outcomes.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Command, LeaseExpireCommand } from '../../state/model/command.ts';
+import type { GrantEntry } from '../../state/model/grant-entry.ts';
+import type { Applied, Event } from '../../state/model/result.ts';
+import { recipeOfLock } from '../../stats/lock-recipes.ts';
+import type { FailingWork } from './failing-work.ts';
+import { objectOf, type Piece, SET_LAYOUTS } from './piece.ts';
+import type { Run } from './run-history.ts';
+import { itemKeysOf } from './work-set.ts';
+import { clientOf, recordOf, shortened } from './work-state.ts';
 
 export interface ExpiredRunsDeps {
   readonly failing: Pick<FailingWork, 'add' | 'addLast' | 'excuse'>;

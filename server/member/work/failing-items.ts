@@ -2,18 +2,18 @@
  * Finds the failing and invalid items of a work set. Most failures are keys that the workers have stored. The member tracks two
  * further kinds in memory: failures whose keys were deleted with a worker's lease, and items that crash their process.
  */
-import { hasError, type ItemState, itemState } from '#common/recipes/item-state.js';
-import { decodeFailure, FAILURES, type ItemFailure, OWNERS, WORKERS } from '#common/recipes/sets.js';
-import { ITEM_ID_BYTES_MAX } from '#common/recipes/work-sets.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { prefixKeyRange } from '../../state/model/key-range.js';
-import type { KeyValue } from '../../state/model/result.js';
-import type { RecipeObject } from '../recipe-index.js';
-import { type Failing, type FailingWork, rarestFirst } from './failing-work.js';
-import { type LostFailure, type LostFailures, REMEMBERED_MS } from './lost-failures.js';
-import { outcomeText } from './outcome.js';
-import { FAILURES_MIN } from './run-history.js';
-import { deletedKeys, itemRevisions } from './work-set.js';
+import { hasError, type ItemState, itemState } from '../../../common/recipes/item-state.ts';
+import { decodeFailure, FAILURES, type ItemFailure, OWNERS, WORKERS } from '../../../common/recipes/sets.ts';
+import { ITEM_ID_BYTES_MAX } from '../../../common/recipes/work-sets.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { prefixKeyRange } from '../../state/model/key-range.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import type { RecipeObject } from '../recipe-index.ts';
+import { type Failing, type FailingWork, rarestFirst } from './failing-work.ts';
+import { type LostFailure, type LostFailures, REMEMBERED_MS } from './lost-failures.ts';
+import { outcomeText } from './outcome.ts';
+import { FAILURES_MIN } from './run-history.ts';
+import { deletedKeys, itemRevisions } from './work-set.ts';
 import {
   countUnder,
   type ForeignKeys,
@@ -22,7 +22,7 @@ import {
   STUCK_MS,
   type StuckWork,
   type WorkState,
-} from './work-state.js';
+} from './work-state.ts';
 
 /** The most stored failures of a set that are counted, which is twice the default of `maxKeys`, and that are named. */
 export const STORED_FAILURES_MAX = { counted: 200_000, named: 2_000 } as const;

@@ -2,10 +2,10 @@
  * Keeps one record for each piece of work that has had a failed run, and reports the pieces that keep failing. For the item
  * of a work set, it gets only the expiries of leases, because the workers store every other failure.
  */
-import type { ItemFailure } from '#common/recipes/sets.js';
-import { SERIES_GAP_MS } from '#common/work-outcomes.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { NamedRecords, RECORDS_MAX } from './named-records.js';
+import type { ItemFailure } from '../../../common/recipes/sets.ts';
+import { SERIES_GAP_MS } from '../../../common/work-outcomes.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { NamedRecords, RECORDS_MAX } from './named-records.ts';
 import {
   currentItemKeys,
   deletedItems,
@@ -14,10 +14,10 @@ import {
   ownershipOf,
   type Piece,
   type PieceState,
-} from './piece.js';
-import { type History, judge, NO_RUNS, type Run, type Series, withoutExpiries, withRun } from './run-history.js';
-import { storedFailure } from './work-set.js';
-import type { ForeignKeys, ProblemItem, StuckWork } from './work-state.js';
+} from './piece.ts';
+import { type History, judge, NO_RUNS, type Run, type Series, withoutExpiries, withRun } from './run-history.ts';
+import { storedFailure } from './work-set.ts';
+import type { ForeignKeys, ProblemItem, StuckWork } from './work-state.ts';
 
 /** After this time without a run, failing work counts as no longer used. */
 const REPORTED_MS = 24 * 3_600_000;

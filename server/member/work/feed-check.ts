@@ -2,12 +2,12 @@
  * Checks a change feed. The distance between its cursor and the store's revision proves nothing, because other keys
  * advance the revision too. A feed is stalled only if a change under its own prefix waits.
  */
-import { cursorKey, decodeCursor, feedLock, isCursorKey } from '#common/recipes/feed.js';
-import { type ByteString, byteStringFrom } from '../../lib/bytes.js';
-import { exclusiveEnd, prefixKeyRange } from '../../state/model/key-range.js';
-import type { KeyValue } from '../../state/model/result.js';
-import type { RecipeObject } from '../recipe-index.js';
-import { clientOf, type Problem, recordOf, STUCK_MS, type WorkState } from './work-state.js';
+import { cursorKey, decodeCursor, feedLock, isCursorKey } from '../../../common/recipes/feed.ts';
+import { type ByteString, byteStringFrom } from '../../lib/bytes.ts';
+import { exclusiveEnd, prefixKeyRange } from '../../state/model/key-range.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import type { RecipeObject } from '../recipe-index.ts';
+import { clientOf, type Problem, recordOf, STUCK_MS, type WorkState } from './work-state.ts';
 
 /** The keys of a feed's prefix that one check visits. The next check continues after them. */
 const SEARCH_KEYS_MAX = 10_000;

@@ -1,8 +1,8 @@
 /** Checks the groups of a work queue for dead letters that block them, and for backlogs. */
-import { decodeJobHeader, type QueueKeys } from '#common/recipes/queue.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { prefixKeyRange } from '../../state/model/key-range.js';
-import type { KeyValue } from '../../state/model/result.js';
+import { decodeJobHeader, type QueueKeys } from '../../../common/recipes/queue.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { prefixKeyRange } from '../../state/model/key-range.ts';
+import type { KeyValue } from '../../state/model/result.ts';
 import {
   countUnder,
   keysUnder,
@@ -11,7 +11,7 @@ import {
   recordOf,
   shortened,
   type WorkState,
-} from './work-state.js';
+} from './work-state.ts';
 
 /** The most groups of one queue that a check inspects, and the most between two pauses. */
 const CHECKED_GROUPS_MAX = 20_000;

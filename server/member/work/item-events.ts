@@ -1,7 +1,7 @@
 /** Names the items that begin to fail, several in one event. Items beyond the rate limits wait for a later event. */
-import type { ByteString } from '../../lib/bytes.js';
-import { itemName } from './work-set.js';
-import type { ProblemItem, StuckWork } from './work-state.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import { itemName } from './work-set.ts';
+import type { ProblemItem, StuckWork } from './work-state.ts';
 
 /** An event ends after the item that takes its text beyond this size. */
 const TEXT_BYTES = 1_200;

@@ -2,18 +2,18 @@
  * Remembers the stored failures of work sets that were deleted with the lease of their worker. They count while the item has
  * no owner, so that a deploy or the death of all workers does not hide them.
  */
-import { itemState } from '#common/recipes/item-state.js';
-import { layoutPattern, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeFailure, FAILURES, type ItemFailure, OWNERS } from '#common/recipes/sets.js';
-import { OUTCOME_NAME_BYTES_MAX, recoveryMsAfter } from '#common/work-outcomes.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Event } from '../../state/model/result.js';
-import { NamedRecords } from './named-records.js';
-import { outcomeText } from './outcome.js';
-import { currentItemKeys } from './piece.js';
-import { deletedKeys, itemRevisions } from './work-set.js';
-import { type ForeignKeys, recordOf, type WorkState } from './work-state.js';
+import { itemState } from '../../../common/recipes/item-state.ts';
+import { layoutPattern, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { decodeFailure, FAILURES, type ItemFailure, OWNERS } from '../../../common/recipes/sets.ts';
+import { OUTCOME_NAME_BYTES_MAX, recoveryMsAfter } from '../../../common/work-outcomes.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Event } from '../../state/model/result.ts';
+import { NamedRecords } from './named-records.ts';
+import { outcomeText } from './outcome.ts';
+import { currentItemKeys } from './piece.ts';
+import { deletedKeys, itemRevisions } from './work-set.ts';
+import { type ForeignKeys, recordOf, type WorkState } from './work-state.ts';
 
 /** The most failures in all sets, and in one. One response lists all of a set. */
 export const LOST_FAILURES_MAX = { total: 6_000, perSet: 1_000 } as const;

@@ -2,14 +2,14 @@
  * Determines why a cron run was lost, from the cause of the deletion of its key `live/SLOT`: a client that closes revokes its
  * lease, and that of a crashed client expires. A restarted member reads the causes from the history on its disk.
  */
-import { layoutPattern, SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
-import { OUTCOME_NAME_BYTES_MAX } from '#common/work-outcomes.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { type Clock, waitAtMost } from '../../lib/clock.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Event } from '../../state/model/result.js';
-import type { MemberStore } from '../../storage/member-store.js';
-import { NamedRecords } from './named-records.js';
+import { layoutPattern, SCHEDULE_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { OUTCOME_NAME_BYTES_MAX } from '../../../common/work-outcomes.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { type Clock, waitAtMost } from '../../lib/clock.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Event } from '../../state/model/result.ts';
+import type { MemberStore } from '../../storage/member-store.ts';
+import { NamedRecords } from './named-records.ts';
 
 export interface LostRunsDeps {
   readonly node: Pick<RaftNode, 'machine'>;

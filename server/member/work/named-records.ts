@@ -1,5 +1,5 @@
-import type { ByteString } from '../../lib/bytes.js';
-import { groupOf, keepRare } from '../../stats/lock-groups.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import { groupOf, keepRare } from '../../stats/lock-groups.ts';
 
 /** The most records of one kind of problem. */
 export const RECORDS_MAX = 1_000;

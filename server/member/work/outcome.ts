@@ -1,8 +1,8 @@
-import { OUTCOME_TEXT_LENGTH_MAX, type OutcomeKind } from '#common/work-outcomes.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { recipeOfLock } from '../../stats/lock-recipes.js';
-import type { Piece } from './piece.js';
-import type { Subject } from './work-state.js';
+import { OUTCOME_TEXT_LENGTH_MAX, type OutcomeKind } from '../../../common/work-outcomes.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { recipeOfLock } from '../../stats/lock-recipes.ts';
+import type { Piece } from './piece.ts';
+import type { Subject } from './work-state.ts';
 
 /** A fact that a client has reported about its work. `WorkOutcome` in report.proto describes the fields. */
 export interface ReportedOutcome {

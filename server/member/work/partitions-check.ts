@@ -1,8 +1,8 @@
 /** Checks a partition set for partitions without an owner. */
-import { ownerKey } from '#common/recipes/partitions.js';
-import { decodeWorker, PARTITIONS_MAX, WORKERS } from '#common/recipes/sets.js';
-import type { RecipeObject } from '../recipe-index.js';
-import { keysUnder, type Problem, recordOf, STUCK_MS, type WorkState } from './work-state.js';
+import { ownerKey } from '../../../common/recipes/partitions.ts';
+import { decodeWorker, PARTITIONS_MAX, WORKERS } from '../../../common/recipes/sets.ts';
+import type { RecipeObject } from '../recipe-index.ts';
+import { keysUnder, type Problem, recordOf, STUCK_MS, type WorkState } from './work-state.ts';
 
 /** How long workers may reserve partitions for a missing worker. The member does not know their `rebalanceDelay`. */
 const RESERVED_MS = 300_000;

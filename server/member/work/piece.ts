@@ -1,11 +1,11 @@
 /** A piece of work is an election, a partition, or an item of a work set. This module reads its state. */
-import { type KeyLayout, PARTITIONS_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeWorker, OWNERS, WORKERS } from '#common/recipes/sets.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { type GrantEntry, isHeld } from '../../state/model/grant-entry.js';
-import { type RecipeObject, recipeObject } from '../recipe-index.js';
-import { deletedKeys, itemKeysOf, itemName, workersOf } from './work-set.js';
-import { type ForeignKeys, keysUnder, lockObject, recordOf, type WorkState } from './work-state.js';
+import { type KeyLayout, PARTITIONS_LAYOUT, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { decodeWorker, OWNERS, WORKERS } from '../../../common/recipes/sets.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { type GrantEntry, isHeld } from '../../state/model/grant-entry.ts';
+import { type RecipeObject, recipeObject } from '../recipe-index.ts';
+import { deletedKeys, itemKeysOf, itemName, workersOf } from './work-set.ts';
+import { type ForeignKeys, keysUnder, lockObject, recordOf, type WorkState } from './work-state.ts';
 
 export interface Piece {
   readonly kind: 'election' | 'partition' | 'item';

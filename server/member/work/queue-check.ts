@@ -1,5 +1,5 @@
 /** Checks a work queue for dead letters, and for jobs without a consumer. */
-import { decodeJobHeader, DUE_DIGITS, formatDueTime, type QueueKeys } from '#common/recipes/queue.js';
+import { decodeJobHeader, DUE_DIGITS, formatDueTime, type QueueKeys } from '../../../common/recipes/queue.ts';
 import {
   changedWithin,
   countUnder,
@@ -9,7 +9,7 @@ import {
   shortened,
   STUCK_MS,
   type WorkState,
-} from './work-state.js';
+} from './work-state.ts';
 
 const DUE_TIME = new RegExp(`^\\d{${DUE_DIGITS}}`);
 

@@ -1,13 +1,18 @@
 /** Checks a work queue for overdue schedules. It reads the due times from the keys, and decodes only overdue schedules. */
-import { parseCount } from '#common/recipes/queue-groups.js';
-import { decodeSchedule, scheduleOfKey } from '#common/recipes/queue-schedules.js';
-import { DUE_DIGITS, type QueueKeys } from '#common/recipes/queue.js';
-import { DELAY_TEXTS, delayOf, SCHEDULE_OVERDUE_MS, type ScheduleDelay } from '#common/recipes/schedule-delays.js';
-import { type ByteString, byteStringFrom } from '../../lib/bytes.js';
-import { prefixKeyRange } from '../../state/model/key-range.js';
-import type { KeyValue } from '../../state/model/result.js';
-import { deadHeadOf, type Pause } from './group-check.js';
-import { changedWithin, countUnder, type Problem, type ProblemItem, recordOf, type WorkState } from './work-state.js';
+import { parseCount } from '../../../common/recipes/queue-groups.ts';
+import { decodeSchedule, scheduleOfKey } from '../../../common/recipes/queue-schedules.ts';
+import { DUE_DIGITS, type QueueKeys } from '../../../common/recipes/queue.ts';
+import {
+  DELAY_TEXTS,
+  delayOf,
+  SCHEDULE_OVERDUE_MS,
+  type ScheduleDelay,
+} from '../../../common/recipes/schedule-delays.ts';
+import { type ByteString, byteStringFrom } from '../../lib/bytes.ts';
+import { prefixKeyRange } from '../../state/model/key-range.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import { deadHeadOf, type Pause } from './group-check.ts';
+import { changedWithin, countUnder, type Problem, type ProblemItem, recordOf, type WorkState } from './work-state.ts';
 
 /** The schedules between two pauses. */
 const SLICE_SCHEDULES = 2_000;

@@ -1,7 +1,7 @@
 /** Turns the outcomes that clients report into the runs of their pieces of work. */
-import type { FailingWork } from './failing-work.js';
-import { type ReportedOutcome, pieceOf } from './outcome.js';
-import { ownershipOf, type Piece, type PieceState } from './piece.js';
+import type { FailingWork } from './failing-work.ts';
+import { type ReportedOutcome, pieceOf } from './outcome.ts';
+import { ownershipOf, type Piece, type PieceState } from './piece.ts';
 
 const STALLED = 'the callback stalled';
 

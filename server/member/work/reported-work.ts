@@ -3,24 +3,24 @@
  * may become the leader that exports the metrics, so a member forwards each outcome to all its peers. Outcomes bypass
  * the log and are sent once: work that keeps failing is reported again.
  */
-import { PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
-import { OUTCOMES_MAX } from '#common/work-outcomes.js';
-import { byteStringFrom } from '../../lib/bytes.js';
-import type { Clock } from '../../lib/clock.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Caller } from '../../state/model/caller.js';
-import { lockKeysOf } from '../../state/model/key-range.js';
-import { groupOf, keepRare } from '../../stats/lock-groups.js';
-import type { LostHolder } from '../diagnosis/lost-locks.js';
-import { PeriodicTask } from '../periodic-task.js';
-import type { BlockedLocks } from './blocked-locks.js';
-import type { ExpiredRuns } from './expired-runs.js';
-import type { FailingWork } from './failing-work.js';
-import { type ReportedOutcome, pieceOf, subjectOf } from './outcome.js';
-import { itemText, type PieceState } from './piece.js';
-import { RecentStalls } from './recent-stalls.js';
-import { recordRun } from './reported-runs.js';
-import type { StuckWork, Subject } from './work-state.js';
+import { PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { OUTCOMES_MAX } from '../../../common/work-outcomes.ts';
+import { byteStringFrom } from '../../lib/bytes.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { lockKeysOf } from '../../state/model/key-range.ts';
+import { groupOf, keepRare } from '../../stats/lock-groups.ts';
+import type { LostHolder } from '../diagnosis/lost-locks.ts';
+import { PeriodicTask } from '../periodic-task.ts';
+import type { BlockedLocks } from './blocked-locks.ts';
+import type { ExpiredRuns } from './expired-runs.ts';
+import type { FailingWork } from './failing-work.ts';
+import { type ReportedOutcome, pieceOf, subjectOf } from './outcome.ts';
+import { itemText, type PieceState } from './piece.ts';
+import { RecentStalls } from './recent-stalls.ts';
+import { recordRun } from './reported-runs.ts';
+import type { StuckWork, Subject } from './work-state.ts';
 
 export interface ReportedWorkDeps {
   readonly node: Pick<RaftNode, 'id' | 'machine'>;

@@ -1,5 +1,5 @@
 /** Decides from the runs of one piece of work, such as an election or a partition, whether that work is failing. */
-import { recoveryMsAfter, SERIES_GAP_MS } from '#common/work-outcomes.js';
+import { recoveryMsAfter, SERIES_GAP_MS } from '../../../common/work-outcomes.ts';
 
 /** Work is failing after this many failed runs in a row. */
 export const FAILURES_MIN = 3;

@@ -1,11 +1,11 @@
 /** Checks a cron schedule for runs that keep failing, were interrupted, hang or are overdue. */
-import { ROOT, ScheduleKeys, slotOfKey, unescapeScheduleName } from '#common/recipes/schedule-keys.js';
-import { lastFrom, runFrom, type RunRecord, timingFrom } from '#common/recipes/schedule-records.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { KeyValue } from '../../state/model/result.js';
-import type { RecipeObject } from '../recipe-index.js';
-import type { LostRuns } from './lost-runs.js';
-import { keysUnder, type Problem, recordOf, shortened, STUCK_MS, type WorkState } from './work-state.js';
+import { ROOT, ScheduleKeys, slotOfKey, unescapeScheduleName } from '../../../common/recipes/schedule-keys.ts';
+import { lastFrom, runFrom, type RunRecord, timingFrom } from '../../../common/recipes/schedule-records.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import type { RecipeObject } from '../recipe-index.ts';
+import type { LostRuns } from './lost-runs.ts';
+import { keysUnder, type Problem, recordOf, shortened, STUCK_MS, type WorkState } from './work-state.ts';
 
 /** A schedule keeps failing after this many failed runs in a row. */
 const FAILURES_MIN = 3;

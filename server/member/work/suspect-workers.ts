@@ -3,17 +3,17 @@
  * application's database sets it on any worker. A worker with the flag gets an item on trial only after its former items
  * work elsewhere, and it is reported when that item fails too.
  */
-import { layoutPattern, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
-import { OUTCOME_NAME_BYTES_MAX } from '#common/work-outcomes.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import type { Event } from '../../state/model/result.js';
-import { recipeObject } from '../recipe-index.js';
-import { NamedRecords } from './named-records.js';
-import { outcomeText } from './outcome.js';
-import { type StoredWorker, workersOf } from './work-set.js';
-import { recordOf, STUCK_MS, type StuckWork, type WorkState } from './work-state.js';
+import { layoutPattern, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { decodeWorker, WORKERS } from '../../../common/recipes/sets.ts';
+import { OUTCOME_NAME_BYTES_MAX } from '../../../common/work-outcomes.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import type { Event } from '../../state/model/result.ts';
+import { recipeObject } from '../recipe-index.ts';
+import { NamedRecords } from './named-records.ts';
+import { outcomeText } from './outcome.ts';
+import { type StoredWorker, workersOf } from './work-set.ts';
+import { recordOf, STUCK_MS, type StuckWork, type WorkState } from './work-state.ts';
 
 const WORKER_KEY = layoutPattern({ ...WORK_SET_LAYOUT, keys: `${WORKERS}[^/]+` });
 

@@ -1,12 +1,12 @@
 /** Checks a work set for items without a worker. A set can have very many items, so the search runs in slices. */
-import { OWNERS } from '#common/recipes/sets.js';
-import { ITEM_ID_BYTES_MAX } from '#common/recipes/work-sets.js';
-import { type ByteString, bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { exclusiveEnd, prefixKeyRange } from '../../state/model/key-range.js';
-import type { KeyValue } from '../../state/model/result.js';
-import type { RecipeObject } from '../recipe-index.js';
-import { itemKeysOf, type StoredWorker, unownedTimes, workersOf } from './work-set.js';
-import { countUnder, type Problem, type ProblemItem, shortened, STUCK_MS, type WorkState } from './work-state.js';
+import { OWNERS } from '../../../common/recipes/sets.ts';
+import { ITEM_ID_BYTES_MAX } from '../../../common/recipes/work-sets.ts';
+import { type ByteString, bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { exclusiveEnd, prefixKeyRange } from '../../state/model/key-range.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import type { RecipeObject } from '../recipe-index.ts';
+import { itemKeysOf, type StoredWorker, unownedTimes, workersOf } from './work-set.ts';
+import { countUnder, type Problem, type ProblemItem, shortened, STUCK_MS, type WorkState } from './work-state.ts';
 
 /** The keys that one report visits in all sets, and in one. The latter is twice the default of `maxKeys`. */
 export const SEARCHED_KEYS_MAX = { total: 1_000_000, perSet: 200_000 } as const;

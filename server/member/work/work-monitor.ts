@@ -8,26 +8,26 @@ import {
   QUEUE_LAYOUT,
   SCHEDULE_LAYOUT,
   WORK_SET_LAYOUT,
-} from '#common/recipes/layouts.js';
-import { JOB_STATES, type JobState, queueKeys } from '#common/recipes/queue.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { type Clock, yieldToEventLoop } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { type Caller, MEMBER } from '../../state/model/caller.js';
-import { prefixKeyRange } from '../../state/model/key-range.js';
-import type { RevisionTimes } from '../maintenance/revision-times.js';
-import type { RecipeIndex, RecipeObject, RecipeObjects } from '../recipe-index.js';
-import { AbandonedSets } from './abandoned-sets.js';
-import { FeedCheck } from './feed-check.js';
-import { checkGroups } from './group-check.js';
-import { checkPartitions } from './partitions-check.js';
-import { checkQueue } from './queue-check.js';
-import { checkQueueSchedules, type ScheduleSearch } from './queue-schedule-check.js';
-import { checkSchedule, type Losses } from './schedule-check.js';
-import { type ItemId, SEARCHED_KEYS_MAX, UnownedItems } from './unowned-items.js';
-import type { WorkSetWatch } from './work-set-watch.js';
-import { countUnder, type Problem, type StuckWork, type WorkState, writersMayRead } from './work-state.js';
+} from '../../../common/recipes/layouts.ts';
+import { JOB_STATES, type JobState, queueKeys } from '../../../common/recipes/queue.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { type Clock, yieldToEventLoop } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { type Caller, MEMBER } from '../../state/model/caller.ts';
+import { prefixKeyRange } from '../../state/model/key-range.ts';
+import type { RevisionTimes } from '../maintenance/revision-times.ts';
+import type { RecipeIndex, RecipeObject, RecipeObjects } from '../recipe-index.ts';
+import { AbandonedSets } from './abandoned-sets.ts';
+import { FeedCheck } from './feed-check.ts';
+import { checkGroups } from './group-check.ts';
+import { checkPartitions } from './partitions-check.ts';
+import { checkQueue } from './queue-check.ts';
+import { checkQueueSchedules, type ScheduleSearch } from './queue-schedule-check.ts';
+import { checkSchedule, type Losses } from './schedule-check.ts';
+import { type ItemId, SEARCHED_KEYS_MAX, UnownedItems } from './unowned-items.ts';
+import type { WorkSetWatch } from './work-set-watch.ts';
+import { countUnder, type Problem, type StuckWork, type WorkState, writersMayRead } from './work-state.ts';
 
 const REVISIONS_MAX = 1_000;
 const SLICE_MS = 2;

@@ -1,18 +1,18 @@
 /** Follows what the keys of work sets show over time: failing items and suspect workers. */
-import { WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
-import { FAILURES } from '#common/recipes/sets.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { Clock } from '../../lib/clock.js';
-import type { RaftNode } from '../../node/raft-node.js';
-import { PeriodicTask } from '../periodic-task.js';
-import { type RecipeIndex, recipeObject } from '../recipe-index.js';
-import { failingItemsOf, type SetFailures } from './failing-items.js';
-import type { FailingWork } from './failing-work.js';
-import { type FailingItems, ItemEvents } from './item-events.js';
-import { LostFailures } from './lost-failures.js';
-import type { PieceState } from './piece.js';
-import { SuspectWorkers } from './suspect-workers.js';
-import { countUnder, type StuckWork } from './work-state.js';
+import { WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { FAILURES } from '../../../common/recipes/sets.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { RaftNode } from '../../node/raft-node.ts';
+import { PeriodicTask } from '../periodic-task.ts';
+import { type RecipeIndex, recipeObject } from '../recipe-index.ts';
+import { failingItemsOf, type SetFailures } from './failing-items.ts';
+import type { FailingWork } from './failing-work.ts';
+import { type FailingItems, ItemEvents } from './item-events.ts';
+import { LostFailures } from './lost-failures.ts';
+import type { PieceState } from './piece.ts';
+import { SuspectWorkers } from './suspect-workers.ts';
+import { countUnder, type StuckWork } from './work-state.ts';
 
 const INTERVAL_MS = 3_000;
 /** Each check reads all stored failures, so it runs less often in the outage of a large set. */

@@ -7,13 +7,13 @@ import {
   OWNERS,
   type WorkerRecord,
   WORKERS,
-} from '#common/recipes/sets.js';
-import { keyOfItemId, keyStartOfItemId } from '#common/recipes/work-sets.js';
-import { type ByteString, bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { prefixKeyRange } from '../../state/model/key-range.js';
-import type { KeyValue } from '../../state/model/result.js';
-import type { RecipeObject } from '../recipe-index.js';
-import { type ForeignKeys, keysUnder, recordOf, STUCK_MS, type WorkState, writersMayRead } from './work-state.js';
+} from '../../../common/recipes/sets.ts';
+import { keyOfItemId, keyStartOfItemId } from '../../../common/recipes/work-sets.ts';
+import { type ByteString, bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { prefixKeyRange } from '../../state/model/key-range.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import type { RecipeObject } from '../recipe-index.ts';
+import { type ForeignKeys, keysUnder, recordOf, STUCK_MS, type WorkState, writersMayRead } from './work-state.ts';
 
 /** Further workers of a set are ignored. */
 const WORKERS_MAX = 4_096;

@@ -1,10 +1,10 @@
 /** The input and result types of the checks for stuck work. The checks use only local state. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
-import { prefixKeyRange, singleKeyRange } from '../../state/model/key-range.js';
-import type { KeyValue } from '../../state/model/result.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import type { RecipeObject } from '../recipe-index.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { GrantEntry } from '../../state/model/grant-entry.ts';
+import { prefixKeyRange, singleKeyRange } from '../../state/model/key-range.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { RecipeObject } from '../recipe-index.ts';
 
 /** The codes of the findings of `quoratectl doctor`, and the values of the metrics' label `problem`. */
 export const PROBLEM_CODES = [

@@ -2,22 +2,22 @@
  * Applies committed entries to the state machine, queues the resulting disk writes together with the applied index, and
  * resolves the proposals that wait for them. Also runs compactions in small steps.
  */
-import { NewerReleaseError } from '../../lib/newer-release-error.js';
-import type { Raft } from '../../raft/raft.js';
-import type { Entry, LogIndex } from '../../raft/types.js';
-import type { Event } from '../../state/model/result.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import type { AppliedPoint, LoadedMember } from '../../storage/member-store.js';
-import type { ProposalId } from '../codec/command-codec.js';
-import type { LoggedCommand } from '../codec/logged-command.js';
-import { decodeCommands } from '../codec/entry-batch.js';
-import type { Leases } from '../lease/leases.js';
-import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../node-deps.js';
-import type { NodeOptions } from '../options.js';
-import type { Proposals } from '../propose/proposals.js';
-import type { SaveQueue } from '../persist/save-queue.js';
-import type { StateListeners } from './state-listeners.js';
+import { NewerReleaseError } from '../../lib/newer-release-error.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { Entry, LogIndex } from '../../raft/types.ts';
+import type { Event } from '../../state/model/result.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { AppliedPoint, LoadedMember } from '../../storage/member-store.ts';
+import type { ProposalId } from '../codec/command-codec.ts';
+import type { LoggedCommand } from '../codec/logged-command.ts';
+import { decodeCommands } from '../codec/entry-batch.ts';
+import type { Leases } from '../lease/leases.ts';
+import { LIMITS } from '../limits.ts';
+import type { NodeObserver } from '../node-deps.ts';
+import type { NodeOptions } from '../options.ts';
+import type { Proposals } from '../propose/proposals.ts';
+import type { SaveQueue } from '../persist/save-queue.ts';
+import type { StateListeners } from './state-listeners.ts';
 
 export interface ApplierDeps {
   readonly raft: Raft;

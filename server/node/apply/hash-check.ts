@@ -4,19 +4,19 @@
  * majority agrees, all compared members count as diverged, including the leader, because serving a wrong lock state is
  * worse than stopping. A diverged member records the fact on disk and stops.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { memberName } from '../../lib/member-name.js';
-import { quorumSize } from '../../raft/quorum.js';
-import type { Raft } from '../../raft/raft.js';
-import type { LogIndex, NodeId, Term } from '../../raft/types.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import type { MemberStore } from '../../storage/member-store.js';
-import type { StateHash } from '../../storage/state-hash.js';
-import { diskFailure, type Fatal } from '../fatal.js';
-import { LIMITS } from '../limits.js';
-import type { NodeOptions } from '../options.js';
-import { isConnected, type PeerTransport, type StateCheck } from '../ports.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { memberName } from '../../lib/member-name.ts';
+import { quorumSize } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { LogIndex, NodeId, Term } from '../../raft/types.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { MemberStore } from '../../storage/member-store.ts';
+import type { StateHash } from '../../storage/state-hash.ts';
+import { diskFailure, type Fatal } from '../fatal.ts';
+import { LIMITS } from '../limits.ts';
+import type { NodeOptions } from '../options.ts';
+import { isConnected, type PeerTransport, type StateCheck } from '../ports.ts';
 
 export interface HashCheckDeps {
   readonly raft: Pick<

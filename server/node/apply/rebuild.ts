@@ -1,8 +1,8 @@
 /** Rebuilds the in-memory state machine from disk. It reads in slices, so the event loop stays responsive. */
-import { StateRebuild } from '../../state/state-rebuild.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import type { MemberStore } from '../../storage/member-store.js';
-import { LIMITS } from '../limits.js';
+import { StateRebuild } from '../../state/state-rebuild.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { MemberStore } from '../../storage/member-store.ts';
+import { LIMITS } from '../limits.ts';
 
 /**
  * Loads the state machine from `store`. `assertFits` gets the estimated heap size of the state after each slice, and

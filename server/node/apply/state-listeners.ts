@@ -1,9 +1,9 @@
 /** Listeners for changes to locks and auth data, which read the new state themselves, and for applied commands. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { LogIndex } from '../../raft/types.js';
-import type { Caller } from '../../state/model/caller.js';
-import type { Command, Stamp } from '../../state/model/command.js';
-import type { Applied, StateWrite } from '../../state/model/result.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import type { Command, Stamp } from '../../state/model/command.ts';
+import type { Applied, StateWrite } from '../../state/model/result.ts';
 
 /** The user and session that sent a command, and its place in the log. */
 export interface CommandOrigin {

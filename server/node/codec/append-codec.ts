@@ -2,10 +2,10 @@
  * Hand-written protobuf codec for a RaftMessage that holds an AppendRequest. It is a fast path: each client write sends
  * one to every follower. It must match the generated codec, which also decodes unusual encodings.
  */
-import type { WireReader } from '../../lib/wire-reader.js';
-import { varintFieldSize, varintSize, type WireWriter } from '../../lib/wire-writer.js';
-import type { AppendRequest, Entry } from '../../raft/types.js';
-import { entrySize, readEntry, writeEntry } from '../../storage/codec/entry-codec.js';
+import type { WireReader } from '../../lib/wire-reader.ts';
+import { varintFieldSize, varintSize, type WireWriter } from '../../lib/wire-writer.ts';
+import type { AppendRequest, Entry } from '../../raft/types.ts';
+import { entrySize, readEntry, writeEntry } from '../../storage/codec/entry-codec.ts';
 
 export type { AppendRequest };
 

@@ -1,9 +1,9 @@
 /** Converts user and role changes to and from their protobuf form in the log. */
-import type * as wire from '@quorate/proto/quorate/internal/command.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { NewerReleaseError } from '../../lib/newer-release-error.js';
-import type { AuthChange } from '../../state/model/command.js';
-import { permissionFromWire, permissionToWire } from '../../storage/codec/auth-codec.js';
+import type * as wire from '../../../proto/gen/quorate/internal/command.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { NewerReleaseError } from '../../lib/newer-release-error.ts';
+import type { AuthChange } from '../../state/model/command.ts';
+import { permissionFromWire, permissionToWire } from '../../storage/codec/auth-codec.ts';
 
 type WireChange = NonNullable<wire.ChangeAuthCommand['change']>;
 

@@ -1,16 +1,16 @@
 /** Encodes and decodes the commands in log entries. An unknown or malformed command stops the node. */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import * as wire from '@quorate/proto/quorate/internal/command.js';
-import { InvariantError } from '#common/assert.js';
-import { safeInteger } from '../../lib/integers.js';
-import { NewerReleaseError } from '../../lib/newer-release-error.js';
-import { ReusedWriter } from '../../lib/reused-writer.js';
-import { NOBODY } from '../../state/model/caller.js';
-import { deleteFromWire, putFromWire } from '../../state/model/op-messages.js';
-import { authChangeFromWire, authChangeToWire } from './auth-change-codec.js';
-import type { LoggedCommand, Origin, ProposalId } from './logged-command.js';
-import { deleteToWire, putToWire, txnFromWire, txnToWire } from './op-codec.js';
-import { encodePut, readPut } from './put-codec.js';
+import * as wire from '../../../proto/gen/quorate/internal/command.ts';
+import { InvariantError } from '../../../common/assert.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import { NewerReleaseError } from '../../lib/newer-release-error.ts';
+import { ReusedWriter } from '../../lib/reused-writer.ts';
+import { NOBODY } from '../../state/model/caller.ts';
+import { deleteFromWire, putFromWire } from '../../state/model/op-messages.ts';
+import { authChangeFromWire, authChangeToWire } from './auth-change-codec.ts';
+import type { LoggedCommand, Origin, ProposalId } from './logged-command.ts';
+import { deleteToWire, putToWire, txnFromWire, txnToWire } from './op-codec.ts';
+import { encodePut, readPut } from './put-codec.ts';
 import type {
   ChangeMemberCommand,
   Command,
@@ -19,11 +19,11 @@ import type {
   LeaseRevokeCommand,
   ReserveUse,
   Stamp,
-} from '../../state/model/command.js';
-import { reserveUseOf } from '../../state/reserve.js';
-import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
-import { grantCommandFromWire, grantCommandToWire } from './grant-command-codec.js';
-import { outageGraceOf } from '../../lib/outage-grace.js';
+} from '../../state/model/command.ts';
+import { reserveUseOf } from '../../state/reserve.ts';
+import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.ts';
+import { grantCommandFromWire, grantCommandToWire } from './grant-command-codec.ts';
+import { outageGraceOf } from '../../lib/outage-grace.ts';
 
 export type { Origin, ProposalId };
 

@@ -2,14 +2,14 @@
  * Packs several commands into one log entry, so they share the per-entry cost of replication and storage. The commands
  * are applied in order, exactly as if each had its own entry.
  */
-import { InvariantError } from '#common/assert.js';
-import { WireReader } from '../../lib/wire-reader.js';
-import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.js';
-import type { Command } from '../../state/model/command.js';
-import { reserveUseOf } from '../../state/reserve.js';
-import { LIMITS } from '../limits.js';
-import { decodeCommand } from './command-codec.js';
-import type { LoggedCommand } from './logged-command.js';
+import { InvariantError } from '../../../common/assert.ts';
+import { WireReader } from '../../lib/wire-reader.ts';
+import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.ts';
+import type { Command } from '../../state/model/command.ts';
+import { reserveUseOf } from '../../state/reserve.ts';
+import { LIMITS } from '../limits.ts';
+import { decodeCommand } from './command-codec.ts';
+import type { LoggedCommand } from './logged-command.ts';
 
 /** The first byte of an entry with several commands (LogBatch). A single LogCommand starts with another tag. */
 const COMMAND_TAG = 0x0a;

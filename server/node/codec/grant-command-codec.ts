@@ -1,10 +1,10 @@
 /** Converts the commands of locks, semaphores and elections to and from their messages in log entries. */
-import type * as wire from '@quorate/proto/quorate/internal/command.js';
-import { assertNever } from '#common/assert.js';
-import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
-import { safeInteger } from '../../lib/integers.js';
-import type { GrantCommand } from '../../state/model/command.js';
-import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.js';
+import type * as wire from '../../../proto/gen/quorate/internal/command.ts';
+import { assertNever } from '../../../common/assert.ts';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import type { GrantCommand } from '../../state/model/command.ts';
+import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.ts';
 
 type WireGrantCommand = Extract<wire.LogCommand['command'], { readonly $case: GrantCommand['kind'] }>;
 

@@ -1,5 +1,5 @@
-import type { Caller } from '../../state/model/caller.js';
-import type { Command, Stamp } from '../../state/model/command.js';
+import type { Caller } from '../../state/model/caller.ts';
+import type { Command, Stamp } from '../../state/model/command.ts';
 
 /** Identifies a proposal: the proposing member, its boot count, and a sequence number that is unique in that boot. */
 export interface ProposalId {

@@ -1,10 +1,10 @@
 /** Converts Raft messages between the core's types and the protobuf messages that members exchange. */
-import type * as wire from '@quorate/proto/quorate/internal/raft.js';
-import { InvariantError, assertNever } from '#common/assert.js';
-import { safeInteger } from '../../lib/integers.js';
-import type { AppendRequest, Message, SnapshotMeta } from '../../raft/types.js';
-import { snapshotMetaFrom, snapshotMetaMessage } from '../../storage/codec/codec.js';
-import { decodeEntry } from '../../storage/codec/entry-codec.js';
+import type * as wire from '../../../proto/gen/quorate/internal/raft.ts';
+import { InvariantError, assertNever } from '../../../common/assert.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import type { AppendRequest, Message, SnapshotMeta } from '../../raft/types.ts';
+import { snapshotMetaFrom, snapshotMetaMessage } from '../../storage/codec/codec.ts';
+import { decodeEntry } from '../../storage/codec/entry-codec.ts';
 
 function metaFromWire(meta: wire.SnapshotMeta | undefined): SnapshotMeta {
   if (meta?.conf === undefined) throw new InvariantError('a snapshot without its configuration');

@@ -1,8 +1,8 @@
 /** Converts transactions, their comparisons and their operations to and from the messages of the log. */
-import type * as wire from '@quorate/proto/quorate/internal/command.js';
-import { InvariantError, assertNever } from '#common/assert.js';
-import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
-import { safeInteger } from '../../lib/integers.js';
+import type * as wire from '../../../proto/gen/quorate/internal/command.ts';
+import { InvariantError, assertNever } from '../../../common/assert.ts';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.ts';
+import { safeInteger } from '../../lib/integers.ts';
 import type {
   Compare,
   CompareResult,
@@ -10,7 +10,7 @@ import type {
   PutCommand,
   TxnCommand,
   TxnOp,
-} from '../../state/model/command.js';
+} from '../../state/model/command.ts';
 import {
   addFromWire,
   appendFromWire,
@@ -20,8 +20,8 @@ import {
   enqueueFromWire,
   putFromWire,
   releaseFromWire,
-} from '../../state/model/op-messages.js';
-import { enumValueAt, queryFromWire, queryToWire } from '../../storage/codec/query-codec.js';
+} from '../../state/model/op-messages.ts';
+import { enumValueAt, queryFromWire, queryToWire } from '../../storage/codec/query-codec.ts';
 
 export function putToWire(put: PutCommand): wire.PutCommand {
   const { lease, prevKv, ignoreValue, ignoreLease } = put;

@@ -2,11 +2,11 @@
  * Hand-written protobuf codec for the most common LogCommand: a put without a lease. It must match the generated codec,
  * which handles all other commands.
  */
-import { WireReader } from '../../lib/wire-reader.js';
-import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
-import type { PutCommand, Stamp } from '../../state/model/command.js';
-import { type Caller, NOBODY } from '../../state/model/caller.js';
-import type { LoggedCommand, ProposalId } from './logged-command.js';
+import { WireReader } from '../../lib/wire-reader.ts';
+import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.ts';
+import type { PutCommand, Stamp } from '../../state/model/command.ts';
+import { type Caller, NOBODY } from '../../state/model/caller.ts';
+import type { LoggedCommand, ProposalId } from './logged-command.ts';
 
 const VERSION = 1;
 const tag = { version: 0x08, id: 0x12, put: 0x1a, stamp: 0x7a, caller: 0xb0 } as const;

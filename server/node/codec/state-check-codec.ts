@@ -1,8 +1,8 @@
 /** Converts state hash check messages to and from protobuf. */
-import * as wire from '@quorate/proto/quorate/internal/peer.js';
-import { safeInteger } from '../../lib/integers.js';
-import { stateHashFrom, stateHashMessage } from '../../storage/codec/codec.js';
-import type { StateCheck } from '../ports.js';
+import * as wire from '../../../proto/gen/quorate/internal/peer.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import { stateHashFrom, stateHashMessage } from '../../storage/codec/codec.ts';
+import type { StateCheck } from '../ports.ts';
 
 const PURPOSES: Readonly<Record<StateCheck['purpose'], wire.StateCheckPurpose>> = {
   ask: wire.StateCheckPurpose.ASK,

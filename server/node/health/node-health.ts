@@ -1,8 +1,8 @@
 /** Connects the node's loop to its serving state and to the detection of slow members, and derives its readiness. */
-import type { Clock } from '../../lib/clock.js';
-import type { Message, NodeId } from '../../raft/types.js';
-import { Serving } from './serving.js';
-import { SlowMembers, type SlowMembersDeps } from './slow-members.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Message, NodeId } from '../../raft/types.ts';
+import { Serving } from './serving.ts';
+import { SlowMembers, type SlowMembersDeps } from './slow-members.ts';
 
 export interface NodeHealthDeps extends Omit<SlowMembersDeps, 'serving'> {
   readonly clock: Pick<Clock, 'now'>;

@@ -4,10 +4,10 @@
  *
  * Time is the sum of the Raft ticks, which skip most of a process pause, so a paused member does not blame its peers.
  */
-import { isQuorum } from '../../raft/quorum.js';
-import type { Raft } from '../../raft/raft.js';
-import type { AppendRequest, Heartbeat, LeaderView, LogIndex, Message, NodeId, Term } from '../../raft/types.js';
-import { type NodeOptions, tickMs } from '../options.js';
+import { isQuorum } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { AppendRequest, Heartbeat, LeaderView, LogIndex, Message, NodeId, Term } from '../../raft/types.ts';
+import { type NodeOptions, tickMs } from '../options.ts';
 
 /**
  * `leaderless`: the member has no two-way contact with a leader, or the leader has none with a quorum. `lagging`: the

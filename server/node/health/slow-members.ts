@@ -2,14 +2,14 @@
  * Finds members that are much slower than a majority, and makes such a leader transfer its leadership. Each member
  * measures its own disk and event loop, and followers report the result in their heartbeat responses.
  */
-import type { Logger } from '../../lib/logger.js';
-import { isQuorum } from '../../raft/quorum.js';
-import type { Raft } from '../../raft/raft.js';
-import type { Delays, Message, NodeId } from '../../raft/types.js';
-import type { NodeOptions } from '../options.js';
-import type { SaveQueue } from '../persist/save-queue.js';
-import { DelayMeter } from './delay-meter.js';
-import type { Serving } from './serving.js';
+import type { Logger } from '../../lib/logger.ts';
+import { isQuorum } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { Delays, Message, NodeId } from '../../raft/types.ts';
+import type { NodeOptions } from '../options.ts';
+import type { SaveQueue } from '../persist/save-queue.ts';
+import { DelayMeter } from './delay-meter.ts';
+import type { Serving } from './serving.ts';
 
 /** A delay is slow from this many milliseconds or election timeouts, whichever is longer. */
 const SLOW = { ms: 200, elections: 0.2 } as const;

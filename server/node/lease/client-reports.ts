@@ -1,10 +1,10 @@
 /** Reports this member's active clients to all members, but only while some lease has an outage grace. */
-import { ClientPresence } from '../../lib/client-presence.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Raft } from '../../raft/raft.js';
-import type { NodeId } from '../../raft/types.js';
-import type { ClientReport, PeerTransport } from '../ports.js';
-import { Outages, REPORT_MS } from './outages.js';
+import { ClientPresence } from '../../lib/client-presence.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { NodeId } from '../../raft/types.ts';
+import type { ClientReport, PeerTransport } from '../ports.ts';
+import { Outages, REPORT_MS } from './outages.ts';
 
 export interface ClientReportsDeps {
   readonly raft: Pick<Raft, 'id' | 'leader' | 'conf'>;

@@ -16,15 +16,15 @@
  * longer. Both start with a notice that has arrived after the renewal was sent: the arrival of the renewal cancels the
  * grace period of any older one, and the leader acknowledges no renewal while the lease's expiry is in flight.
  */
-import { PAIR_MARK, WITNESS_DELAY_MS, WITNESS_MARK } from '#common/binding-epoch.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Term } from '../../raft/types.js';
-import { LIMITS } from '../limits.js';
-import type { LeaseView } from '../../state/lease/lease-table.js';
-import type { LeaseBinding } from '../ports.js';
-import type { ReadWaiter } from '../read/revision-waits.js';
-import type { Outages } from './outages.js';
+import { PAIR_MARK, WITNESS_DELAY_MS, WITNESS_MARK } from '../../../common/binding-epoch.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Term } from '../../raft/types.ts';
+import { LIMITS } from '../limits.ts';
+import type { LeaseView } from '../../state/lease/lease-table.ts';
+import type { LeaseBinding } from '../ports.ts';
+import type { ReadWaiter } from '../read/revision-waits.ts';
+import type { Outages } from './outages.ts';
 
 /** While a grace period runs, the leader confirms its quorum at this interval. */
 const CONFIRM_EVERY_MS = 20;

@@ -2,7 +2,7 @@
  * Lease expiry times on the leader's clock, in a min-heap. A renewal only updates the lease's deadline, so it takes
  * constant time. The heap position is corrected when the old deadline comes up.
  */
-import { Heap } from '../../lib/heap.js';
+import { Heap } from '../../lib/heap.ts';
 
 /** The heap is purged of removed leases when it exceeds STALE_FACTOR entries per live lease, plus STALE_FREE. */
 const STALE_FACTOR = 2;

@@ -12,19 +12,19 @@
  * that survives a leader change precedes all entries of the successor. While a lease's expiry is in flight, its
  * renewals wait for the outcome. After an outage, a lease with an outage grace expires later (outages.ts).
  */
-import { assert } from '#common/assert.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { ProposeResult } from '../../raft/raft.js';
-import type { LogIndex, Term } from '../../raft/types.js';
-import type { Command, ExpiredLease, LeaseCheckpointCommand, LeaseGranted } from '../../state/model/command.js';
-import type { LeaseView } from '../../state/lease/lease-table.js';
-import type { Applied, LeaseInfo } from '../../state/model/result.js';
-import type { LeaseRequest, LeaseTime } from '../ports.js';
-import { Disconnects, type DisconnectsDeps } from './disconnects.js';
-import { LeaseDeadlines, type TimedLease } from './lease-deadlines.js';
-import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../node-deps.js';
-import type { Outages } from './outages.js';
+import { assert } from '../../../common/assert.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { ProposeResult } from '../../raft/raft.ts';
+import type { LogIndex, Term } from '../../raft/types.ts';
+import type { Command, ExpiredLease, LeaseCheckpointCommand, LeaseGranted } from '../../state/model/command.ts';
+import type { LeaseView } from '../../state/lease/lease-table.ts';
+import type { Applied, LeaseInfo } from '../../state/model/result.ts';
+import type { LeaseRequest, LeaseTime } from '../ports.ts';
+import { Disconnects, type DisconnectsDeps } from './disconnects.ts';
+import { LeaseDeadlines, type TimedLease } from './lease-deadlines.ts';
+import { LIMITS } from '../limits.ts';
+import type { NodeObserver } from '../node-deps.ts';
+import type { Outages } from './outages.ts';
 
 export interface KeeperRequest extends Omit<LeaseRequest, 'number'> {
   answered(time: LeaseTime): void;

@@ -2,9 +2,9 @@
  * Tracks this member's lease requests to the leader: renewals, TTL queries and disconnect notices. All are idempotent,
  * so a lost or rejected request is retried until its deadline.
  */
-import { QuorateError } from '../../lib/quorate-error.js';
-import { LIMITS } from '../limits.js';
-import type { LeaseAnswers, LeaseRequest, LeaseTime } from '../ports.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { LIMITS } from '../limits.ts';
+import type { LeaseAnswers, LeaseRequest, LeaseTime } from '../ports.ts';
 
 export interface LeaseWaiter {
   answered(time: LeaseTime): void;

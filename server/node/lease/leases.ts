@@ -2,22 +2,22 @@
  * The node's lease handling. It runs a LeaseKeeper while this member leads, and routes lease requests from local
  * clients and followers to the leader. It has no timers: the node's loop iterations and ticks drive it.
  */
-import type { Clock } from '../../lib/clock.js';
-import type { QuorateError } from '../../lib/quorate-error.js';
-import type { Raft } from '../../raft/raft.js';
-import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
-import type { Command } from '../../state/model/command.js';
-import type { Applied } from '../../state/model/result.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import type { Origin } from '../codec/command-codec.js';
-import { SessionRefresh } from '../propose/session-refresh.js';
-import { LeaseRequests, type LeaseWaiter } from './lease-requests.js';
-import type { TimedLease } from './lease-deadlines.js';
-import { type KeeperDeps, type KeeperRequest, LeaseKeeper } from './lease-keeper.js';
-import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../node-deps.js';
-import { LEASE_CHECKPOINT_MS, type NodeOptions, requestTimeoutMs } from '../options.js';
-import type { LeaseAnswer, LeaseAnswers, LeaseRequest, LeaseQuestions, PeerTransport } from '../ports.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { QuorateError } from '../../lib/quorate-error.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.ts';
+import type { Command } from '../../state/model/command.ts';
+import type { Applied } from '../../state/model/result.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { Origin } from '../codec/command-codec.ts';
+import { SessionRefresh } from '../propose/session-refresh.ts';
+import { LeaseRequests, type LeaseWaiter } from './lease-requests.ts';
+import type { TimedLease } from './lease-deadlines.ts';
+import { type KeeperDeps, type KeeperRequest, LeaseKeeper } from './lease-keeper.ts';
+import { LIMITS } from '../limits.ts';
+import type { NodeObserver } from '../node-deps.ts';
+import { LEASE_CHECKPOINT_MS, type NodeOptions, requestTimeoutMs } from '../options.ts';
+import type { LeaseAnswer, LeaseAnswers, LeaseRequest, LeaseQuestions, PeerTransport } from '../ports.ts';
 
 export interface LeasesDeps {
   readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'proposeOwn'>;

@@ -3,7 +3,7 @@
  * connected through its disconnect. It only postpones expiries, so safety never depends on it. Followers keep the same
  * record, so that a new leader can distinguish an election from an outage.
  */
-import type { NodeId } from '../../raft/types.js';
+import type { NodeId } from '../../raft/types.ts';
 
 /** The interval at which a member with active clients reports them. */
 export const REPORT_MS = 250;

@@ -1,9 +1,9 @@
 /** Periodic node maintenance: trims the log. */
-import type { Raft } from '../../raft/raft.js';
-import { isTrimDue, trimTarget, type TrimOptions } from './log-trim.js';
-import type { NodeOptions } from '../options.js';
-import type { SaveQueue } from './save-queue.js';
-import type { Snapshots } from './snapshots.js';
+import type { Raft } from '../../raft/raft.ts';
+import { isTrimDue, trimTarget, type TrimOptions } from './log-trim.ts';
+import type { NodeOptions } from '../options.ts';
+import type { SaveQueue } from './save-queue.ts';
+import type { Snapshots } from './snapshots.ts';
 
 export interface HousekeepingDeps {
   readonly raft: Raft;

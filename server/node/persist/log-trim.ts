@@ -2,10 +2,10 @@
  * Computes how far to trim the Raft log. It keeps a tail for slightly lagging followers and every entry that an active
  * follower still needs, unless the log exceeds its size limits.
  */
-import { USUAL_BUDGET } from '../../lib/memory-budget.js';
-import type { PeerStatus } from '../../raft/progress.js';
-import type { LogIndex } from '../../raft/types.js';
-import type { NodeOptions } from '../options.js';
+import { USUAL_BUDGET } from '../../lib/memory-budget.ts';
+import type { PeerStatus } from '../../raft/progress.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { NodeOptions } from '../options.ts';
 
 export interface LogView {
   /** The index just before the first entry of the log. */

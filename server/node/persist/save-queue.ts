@@ -2,15 +2,15 @@
  * The node's single write queue to the store, with group commit: while one batch is being written, new writes collect
  * in the next. Log entries, hard state, applied state and trims share a batch, so they cannot be reordered.
  */
-import { assert } from '#common/assert.js';
-import { type MemoryBudget, USUAL_BUDGET } from '../../lib/memory-budget.js';
-import type { Ready } from '../../raft/ready.js';
-import type { Entry, HardState, Message, SnapshotMeta } from '../../raft/types.js';
-import type { StateWrite } from '../../state/model/result.js';
-import { replyBytes } from '../../state/session/reply-size.js';
-import { LIMITS } from '../limits.js';
-import type { AppliedPoint, MemberStore, SaveBatch } from '../../storage/member-store.js';
-import type { EntryEnd } from '../../storage/state-hash.js';
+import { assert } from '../../../common/assert.ts';
+import { type MemoryBudget, USUAL_BUDGET } from '../../lib/memory-budget.ts';
+import type { Ready } from '../../raft/ready.ts';
+import type { Entry, HardState, Message, SnapshotMeta } from '../../raft/types.ts';
+import type { StateWrite } from '../../state/model/result.ts';
+import { replyBytes } from '../../state/session/reply-size.ts';
+import { LIMITS } from '../limits.ts';
+import type { AppliedPoint, MemberStore, SaveBatch } from '../../storage/member-store.ts';
+import type { EntryEnd } from '../../storage/state-hash.ts';
 
 /** A batch that the store has written. */
 export type SavedBatch = Readonly<Pick<Pending, 'saveId' | 'afterSave' | 'snapshot' | 'mustSync'>>;

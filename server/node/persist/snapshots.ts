@@ -2,15 +2,15 @@
  * Sends snapshots to peers that are far behind, and receives snapshots into a staging area. A received snapshot
  * replaces the live state only through the save queue, after the Raft core has accepted it.
  */
-import { InvariantError } from '#common/assert.js';
-import type { Logger } from '../../lib/logger.js';
-import { NewerReleaseError } from '../../lib/newer-release-error.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { LogIndex, NodeId, SnapshotMeta, Term } from '../../raft/types.js';
-import { EngineError } from '../../storage/engine/engine.js';
-import type { MemberStore, SnapshotWriter } from '../../storage/member-store.js';
-import { StorageCorruptionError } from '../../storage/storage-errors.js';
-import type { IncomingSnapshot, PeerTransport } from '../ports.js';
+import { InvariantError } from '../../../common/assert.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { NewerReleaseError } from '../../lib/newer-release-error.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { LogIndex, NodeId, SnapshotMeta, Term } from '../../raft/types.ts';
+import { EngineError } from '../../storage/engine/engine.ts';
+import type { MemberStore, SnapshotWriter } from '../../storage/member-store.ts';
+import { StorageCorruptionError } from '../../storage/storage-errors.ts';
+import type { IncomingSnapshot, PeerTransport } from '../ports.ts';
 
 export interface ReceivedSnapshot {
   readonly meta: SnapshotMeta;

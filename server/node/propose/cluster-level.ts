@@ -3,15 +3,15 @@
  * rises when a command first needs it, so members can be downgraded until a new feature is used. The leader appends the
  * new level before the command, so every member applies the level first.
  */
-import type { Logger } from '../../lib/logger.js';
-import { memberName } from '../../lib/member-name.js';
-import type { Raft } from '../../raft/raft.js';
-import type { EntryId, NodeId, Term } from '../../raft/types.js';
-import type { Command } from '../../state/model/command.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import type { Features } from '../options.js';
-import type { PeerTransport } from '../ports.js';
-import type { Refusal } from './conf-changes.js';
+import type { Logger } from '../../lib/logger.ts';
+import { memberName } from '../../lib/member-name.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { EntryId, NodeId, Term } from '../../raft/types.ts';
+import type { Command } from '../../state/model/command.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { Features } from '../options.ts';
+import type { PeerTransport } from '../ports.ts';
+import type { Refusal } from './conf-changes.ts';
 
 export interface ClusterLevelDeps {
   readonly raft: Pick<Raft, 'id' | 'term' | 'conf' | 'proposeOwn'>;

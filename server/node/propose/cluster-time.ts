@@ -4,11 +4,11 @@
  * and one is in flight at a time. Elapsed time comes from the leader's monotonic clock, so cluster time stands still
  * while there is no leader.
  */
-import type { Raft } from '../../raft/raft.js';
-import type { EntryId, LogIndex, Term } from '../../raft/types.js';
-import type { Command } from '../../state/model/command.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
-import type { StateMachine } from '../../state/state-machine.js';
+import type { Raft } from '../../raft/raft.ts';
+import type { EntryId, LogIndex, Term } from '../../raft/types.ts';
+import type { Command } from '../../state/model/command.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
 
 export interface ClusterTimeDeps {
   readonly raft: Pick<Raft, 'role' | 'term' | 'proposeOwn'>;

@@ -2,20 +2,20 @@
  * Validates membership changes before the leader appends them. Like etcd, it rejects a change that would leave the
  * cluster without a reachable quorum. `Raft.proposeConfChange` enforces one change at a time.
  */
-import { memberName } from '../../lib/member-name.js';
-import type { ErrorCode } from '../../lib/quorate-error.js';
-import { type ConfChange, isLearner, isVoter } from '../../raft/membership.js';
-import { isQuorum, quorumSize } from '../../raft/quorum.js';
-import type { ProposeResult, Raft } from '../../raft/raft.js';
-import type { NodeId, Term } from '../../raft/types.js';
-import type { Caller } from '../../state/model/caller.js';
-import type { ChangeMemberCommand } from '../../state/model/command.js';
-import { levelOf } from '../../state/command-level.js';
-import type { MemberInfo } from '../../state/model/result.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import { decodeCommand } from '../codec/command-codec.js';
-import { isBatch } from '../codec/entry-batch.js';
-import { isConnected, type PeerTransport, type RefusedForward } from '../ports.js';
+import { memberName } from '../../lib/member-name.ts';
+import type { ErrorCode } from '../../lib/quorate-error.ts';
+import { type ConfChange, isLearner, isVoter } from '../../raft/membership.ts';
+import { isQuorum, quorumSize } from '../../raft/quorum.ts';
+import type { ProposeResult, Raft } from '../../raft/raft.ts';
+import type { NodeId, Term } from '../../raft/types.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import type { ChangeMemberCommand } from '../../state/model/command.ts';
+import { levelOf } from '../../state/command-level.ts';
+import type { MemberInfo } from '../../state/model/result.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { decodeCommand } from '../codec/command-codec.ts';
+import { isBatch } from '../codec/entry-batch.ts';
+import { isConnected, type PeerTransport, type RefusedForward } from '../ports.ts';
 
 export interface ConfChangesDeps {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'isConfKnown' | 'propose' | 'proposeConfChange' | 'status'>;

@@ -4,8 +4,8 @@
  * count and a send counter) is new in that term. A proposal may be rejected only if it was certainly never appended,
  * because the sender retries a rejected proposal, which would then be applied twice.
  */
-import type { NodeId, Term } from '../../raft/types.js';
-import { LIMITS } from '../limits.js';
+import type { NodeId, Term } from '../../raft/types.ts';
+import { LIMITS } from '../limits.ts';
 
 interface Sender {
   readonly boot: number;

@@ -10,10 +10,10 @@
  * Terms never decrease along the log, and a forward is appended only in the term that it was sent for. So once an entry
  * of a later term is applied, a pending proposal from an earlier term will never be applied.
  */
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { LogIndex, Term } from '../../raft/types.js';
-import type { Applied } from '../../state/model/result.js';
-import { LIMITS } from '../limits.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { LogIndex, Term } from '../../raft/types.ts';
+import type { Applied } from '../../state/model/result.ts';
+import { LIMITS } from '../limits.ts';
 
 export interface ProposalWaiter {
   /** Called synchronously when the entry is applied, so that the request can keep that store revision readable. */

@@ -2,17 +2,17 @@
  * Routes pending proposals into the leader's log: directly if this member leads, and otherwise by forwarding. A
  * proposal that a follower forwards here is appended at most once, and rejected only if it is certainly not in the log.
  */
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Raft } from '../../raft/raft.js';
-import type { LogIndex, NodeId } from '../../raft/types.js';
-import type { ClusterLevel } from './cluster-level.js';
-import { batchLengths, encodeBatch } from '../codec/entry-batch.js';
-import { SeenForwards } from './forwards.js';
-import { LIMITS } from '../limits.js';
-import { type Appended, ConfChanges, type ConfChangesDeps, type Refusal } from './conf-changes.js';
-import type { Forward, ForwardRefusal, ForwardResult, PeerTransport, RefusedForward } from '../ports.js';
-import type { Attempt, Proposal, Proposals } from './proposals.js';
-import type { WriteAdmission } from './write-admission.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { LogIndex, NodeId } from '../../raft/types.ts';
+import type { ClusterLevel } from './cluster-level.ts';
+import { batchLengths, encodeBatch } from '../codec/entry-batch.ts';
+import { SeenForwards } from './forwards.ts';
+import { LIMITS } from '../limits.ts';
+import { type Appended, ConfChanges, type ConfChangesDeps, type Refusal } from './conf-changes.ts';
+import type { Forward, ForwardRefusal, ForwardResult, PeerTransport, RefusedForward } from '../ports.ts';
+import type { Attempt, Proposal, Proposals } from './proposals.ts';
+import type { WriteAdmission } from './write-admission.ts';
 
 export interface ProposalRouterDeps extends ConfChangesDeps {
   readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit' | 'hasMatchedLeader' | 'checkLeaderEntry'> &

@@ -2,12 +2,12 @@
  * Keeps client sessions from expiring while the leader keeps leases through an outage, so that a write in flight has a
  * known outcome afterward. Stopping cluster time would do that too, but would also extend auth tokens and lock-delays.
  */
-import { MEMBER } from '../../state/model/caller.js';
-import type { Command } from '../../state/model/command.js';
-import { SESSION_TTL_MS_MAX, SETTLED_WHEN_CLOSED } from '../../state/session/session-limits.js';
-import type { SessionView } from '../../state/session/session-table.js';
-import type { Raft } from '../../raft/raft.js';
-import type { Origin } from '../codec/command-codec.js';
+import { MEMBER } from '../../state/model/caller.ts';
+import type { Command } from '../../state/model/command.ts';
+import { SESSION_TTL_MS_MAX, SETTLED_WHEN_CLOSED } from '../../state/session/session-limits.ts';
+import type { SessionView } from '../../state/session/session-table.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { Origin } from '../codec/command-codec.ts';
 
 const ROUND_MS = 1_000;
 /** Enough to refresh SESSIONS_MAX sessions within half of their default TTL. */

@@ -3,18 +3,18 @@
  * committed command, also after a restart, so the NOSPACE alarm alone comes too late for the commands that are already in
  * the log. A refused command is never appended, so members with different heaps and releases still apply the same log.
  */
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { memberName } from '../../lib/member-name.js';
-import { guaranteedRoomFor, type HeapLoad, type HeapUse, roomFor } from '../../lib/memory-budget.js';
-import type { Raft } from '../../raft/raft.js';
-import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
-import { GROWTH_PER_BYTE_MAX, type Growth, growthOf, sumGrowth } from '../../state/command-growth.js';
-import { netGrowthOf } from '../../state/net-growth.js';
-import type { StateMachine } from '../../state/state-machine.js';
-import { decodeCommands } from '../codec/entry-batch.js';
-import type { HeapReport, PeerTransport } from '../ports.js';
-import type { Appended } from './conf-changes.js';
-import { isHeapReserved, type Usage } from '../../lib/owners.js';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { memberName } from '../../lib/member-name.ts';
+import { guaranteedRoomFor, type HeapLoad, type HeapUse, roomFor } from '../../lib/memory-budget.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.ts';
+import { GROWTH_PER_BYTE_MAX, type Growth, growthOf, sumGrowth } from '../../state/command-growth.ts';
+import { netGrowthOf } from '../../state/net-growth.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { decodeCommands } from '../codec/entry-batch.ts';
+import type { HeapReport, PeerTransport } from '../ports.ts';
+import type { Appended } from './conf-changes.ts';
+import { isHeapReserved, type Usage } from '../../lib/owners.ts';
 
 export interface WriteAdmissionDeps {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'leader' | 'term' | 'status'>;

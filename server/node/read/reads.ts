@@ -6,11 +6,11 @@
  * that arrived later. The last round also bounds the staleness of this member's state. Session reads wait only for a
  * revision.
  */
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { ReadState } from '../../raft/ready.js';
-import type { LogIndex } from '../../raft/types.js';
-import { LIMITS } from '../limits.js';
-import { type ReadWaiter, RevisionWaits } from './revision-waits.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { ReadState } from '../../raft/ready.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import { LIMITS } from '../limits.ts';
+import { type ReadWaiter, RevisionWaits } from './revision-waits.ts';
 
 export interface ReadPoints {
   /** Starts a ReadIndex round and returns its token, or undefined if no leader is known. */

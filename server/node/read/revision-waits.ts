@@ -1,5 +1,5 @@
 /** Holds reads until this member has applied a revision that their client has already seen on another member. */
-import { QuorateError } from '../../lib/quorate-error.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
 
 interface Waiting {
   readonly revision: number;

@@ -3,19 +3,19 @@ import {
   AuthDefinition,
   type AuthUserAddRequest,
   type AuthRoleRevokePermissionRequest,
-} from '@quorate/proto/etcd/auth.js';
-import { Permission_Type, type Permission as WirePermission } from '@quorate/proto/etcd/permission.js';
-import { BCRYPT_COST_MAX, BCRYPT_COST_MIN, isBcrypt } from '../../lib/bcrypt-hash.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { AuthMember } from '../../member/auth/auth-member.js';
-import type { RequestOptions } from '../../member/member.js';
-import type { AuthChange } from '../../state/model/command.js';
-import type { Permission, Right } from '../../state/model/auth-records.js';
-import { headerOnly, headerToWire } from '../kv/kv-response.js';
-import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
-import { FLAT } from '../framing/wire-check.js';
-import { encodeMessage } from '../framing/codec.js';
+} from '../../../proto/gen/etcd/auth.ts';
+import { Permission_Type, type Permission as WirePermission } from '../../../proto/gen/etcd/permission.ts';
+import { BCRYPT_COST_MAX, BCRYPT_COST_MIN, isBcrypt } from '../../lib/bcrypt-hash.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { AuthMember } from '../../member/auth/auth-member.ts';
+import type { RequestOptions } from '../../member/member.ts';
+import type { AuthChange } from '../../state/model/command.ts';
+import type { Permission, Right } from '../../state/model/auth-records.ts';
+import { headerOnly, headerToWire } from '../kv/kv-response.ts';
+import type { CallContext, UnaryCalls } from '../call/unary-calls.ts';
+import { FLAT } from '../framing/wire-check.ts';
+import { encodeMessage } from '../framing/codec.ts';
 
 export function serveAuth(calls: UnaryCalls, auth: AuthMember): void {
   const { authEnable, authDisable, authStatus, authenticate } = AuthDefinition.methods;

@@ -1,16 +1,16 @@
 /** Maintenance.Snapshot: streams a backup in the format that etcdctl saves and etcd restores. */
-import { MaintenanceDefinition, SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
-import type { Clock } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { AuthMember } from '../../member/auth/auth-member.js';
-import { etcdClusterVersion } from '../../member/etcd-version.js';
-import type { Admin, Backup } from '../../member/member.js';
-import { audit } from '../../member/auth/audit.js';
-import { withRequest } from '../call/message-stream.js';
-import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.js';
-import { methodPath } from '../call/registry.js';
-import { encodeWith } from '../framing/codec.js';
-import { headerToWire } from '../kv/kv-response.js';
+import { MaintenanceDefinition, SnapshotResponse } from '../../../proto/gen/etcd/maintenance.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { AuthMember } from '../../member/auth/auth-member.ts';
+import { etcdClusterVersion } from '../../member/etcd-version.ts';
+import type { Admin, Backup } from '../../member/member.ts';
+import { audit } from '../../member/auth/audit.ts';
+import { withRequest } from '../call/message-stream.ts';
+import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.ts';
+import { methodPath } from '../call/registry.ts';
+import { encodeWith } from '../framing/codec.ts';
+import { headerToWire } from '../kv/kv-response.ts';
 
 export interface BackupDeps extends StreamDeps {
   readonly member: Pick<Admin, 'openBackup'>;

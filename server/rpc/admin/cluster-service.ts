@@ -1,12 +1,12 @@
 /** The gRPC service etcdserverpb.Cluster: lists, adds, updates, promotes and removes members. */
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { parseEndpointUrl } from '../../lib/endpoint-url.js';
-import { compareBigints } from '../../lib/bytes.js';
-import { messageOf, QuorateError } from '../../lib/quorate-error.js';
-import type { ListedMember, Admin, MemberChange } from '../../member/member.js';
-import { headerToWire } from '../kv/kv-response.js';
-import { randomId } from './random-id.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
+import { ClusterDefinition } from '../../../proto/gen/etcd/cluster.ts';
+import { parseEndpointUrl } from '../../lib/endpoint-url.ts';
+import { compareBigints } from '../../lib/bytes.ts';
+import { messageOf, QuorateError } from '../../lib/quorate-error.ts';
+import type { ListedMember, Admin, MemberChange } from '../../member/member.ts';
+import { headerToWire } from '../kv/kv-response.ts';
+import { randomId } from './random-id.ts';
+import type { UnaryCalls } from '../call/unary-calls.ts';
 
 export function serveCluster(calls: UnaryCalls, member: Admin): void {
   const { memberList, memberAdd, memberRemove, memberUpdate, memberPromote } = ClusterDefinition.methods;

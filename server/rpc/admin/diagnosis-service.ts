@@ -1,5 +1,5 @@
 /** The gRPC service quorate.v1.Diagnosis: the status of members. It works on learners and without a leader. */
-import type { InspectReply } from '@quorate/proto/quorate/internal/peer.js';
+import type { InspectReply } from '../../../proto/gen/quorate/internal/peer.ts';
 import {
   type ClusterEvent as WireEvent,
   type CollectedMember,
@@ -10,17 +10,17 @@ import {
   type PeerView as WirePeerView,
   type RequestTotals,
   type Timings,
-} from '@quorate/proto/quorate/v1/diagnosis.js';
-import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
-import { clampedInteger, wholeMs } from '../../lib/integers.js';
-import type { CallTotals } from '../../stats/call-stats.js';
-import type { PrefixLoad } from '../../stats/hot-prefixes.js';
-import type { LastMinute } from '../../stats/timings.js';
-import type { ClusterEvent, Diagnosis, MemberReport, PeerView } from '../../member/diagnosis/diagnosis.js';
-import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
-import { headerToWire } from '../kv/kv-response.js';
-import type { UnaryCalls, MethodTraits, UnaryHandler, UnaryMethod } from '../call/unary-calls.js';
-import { noReport, type PeerReports } from '../peer/peer-reports.js';
+} from '../../../proto/gen/quorate/v1/diagnosis.ts';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.ts';
+import { clampedInteger, wholeMs } from '../../lib/integers.ts';
+import type { CallTotals } from '../../stats/call-stats.ts';
+import type { PrefixLoad } from '../../stats/hot-prefixes.ts';
+import type { LastMinute } from '../../stats/timings.ts';
+import type { ClusterEvent, Diagnosis, MemberReport, PeerView } from '../../member/diagnosis/diagnosis.ts';
+import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.ts';
+import { headerToWire } from '../kv/kv-response.ts';
+import type { UnaryCalls, MethodTraits, UnaryHandler, UnaryMethod } from '../call/unary-calls.ts';
+import { noReport, type PeerReports } from '../peer/peer-reports.ts';
 
 /** The maximum number of events per member in a Collect response. */
 const COLLECTED_EVENTS_MAX = 500;

@@ -6,9 +6,9 @@
 import {
   type DowngradeRequest,
   DowngradeRequest_DowngradeAction as DowngradeAction,
-} from '@quorate/proto/etcd/maintenance.js';
-import { PREVIOUS_RELEASE } from '../../lib/feature-level.js';
-import { QuorateError } from '../../lib/quorate-error.js';
+} from '../../../proto/gen/etcd/maintenance.ts';
+import { PREVIOUS_RELEASE } from '../../lib/feature-level.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
 
 /** A version, optionally with the release's commit as build metadata: `0.11` or `0.11.0+e4738db3`. */
 const VERSION = /^v?(\d+\.\d+)(?:\.\d+)?(?:\+(\w+))?$/;

@@ -10,14 +10,14 @@ import {
   HealthDefinition,
   HealthListResponse,
   HealthCheckResponse_ServingStatus as ServingStatus,
-} from '@quorate/proto/grpc/health.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import type { Member } from '../../member/member.js';
-import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
-import { IGNORING_READER, type MessageStream, type StreamReader, withRequest } from '../call/message-stream.js';
-import { type MethodRegistry, methodPath, retaining } from '../call/registry.js';
-import type { UnaryCall } from '../call/unary-call.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
+} from '../../../proto/gen/grpc/health.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import type { Member } from '../../member/member.ts';
+import { type GrpcStatus, wireStatusOf } from '../call/errors.ts';
+import { IGNORING_READER, type MessageStream, type StreamReader, withRequest } from '../call/message-stream.ts';
+import { type MethodRegistry, methodPath, retaining } from '../call/registry.ts';
+import type { UnaryCall } from '../call/unary-call.ts';
+import { decodeMessage, encodeMessage } from '../framing/codec.ts';
 
 /** Health calls bypass authentication, the request limits and the metrics. */
 export class Health {

@@ -10,17 +10,17 @@ import {
   RecipesResponse,
   type UsageRequest,
   UsageResponse,
-} from '@quorate/proto/quorate/v1/keyspace.js';
-import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { KeyspaceMember } from '../../member/keyspace-member.js';
-import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../member/member.js';
-import type { Usage } from '../../state/mvcc/usage-scan.js';
-import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
-import { encodeMessage } from '../framing/codec.js';
-import { eventToWire } from '../watch/watch-response.js';
-import { headerToWire } from '../kv/kv-response.js';
-import { estimateKvBytes } from '../kv/large-response.js';
+} from '../../../proto/gen/quorate/v1/keyspace.ts';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { KeyspaceMember } from '../../member/keyspace-member.ts';
+import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../member/member.ts';
+import type { Usage } from '../../state/mvcc/usage-scan.ts';
+import type { CallContext, UnaryCalls } from '../call/unary-calls.ts';
+import { encodeMessage } from '../framing/codec.ts';
+import { eventToWire } from '../watch/watch-response.ts';
+import { headerToWire } from '../kv/kv-response.ts';
+import { estimateKvBytes } from '../kv/large-response.ts';
 
 /** The most children, groups or events of a response. */
 const ROWS_MAX = 1_000;

@@ -4,19 +4,19 @@ import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmType,
   MaintenanceDefinition,
-} from '@quorate/proto/etcd/maintenance.js';
-import { clampedInteger } from '../../lib/integers.js';
-import type { Logger } from '../../lib/logger.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { AuthMember } from '../../member/auth/auth-member.js';
-import { etcdApiVersion, etcdClusterVersion } from '../../member/etcd-version.js';
-import { alarmNames } from '../../member/health.js';
-import type { AlarmsReply, Admin, MemberStatus, RequestOptions } from '../../member/member.js';
-import type { Alarm } from '../../state/model/command.js';
-import { checkDowngrade } from './downgrade.js';
-import { wireErrors } from '../call/errors.js';
-import { headerOnly, headerToWire } from '../kv/kv-response.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
+} from '../../../proto/gen/etcd/maintenance.ts';
+import { clampedInteger } from '../../lib/integers.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { AuthMember } from '../../member/auth/auth-member.ts';
+import { etcdApiVersion, etcdClusterVersion } from '../../member/etcd-version.ts';
+import { alarmNames } from '../../member/health.ts';
+import type { AlarmsReply, Admin, MemberStatus, RequestOptions } from '../../member/member.ts';
+import type { Alarm } from '../../state/model/command.ts';
+import { checkDowngrade } from './downgrade.ts';
+import { wireErrors } from '../call/errors.ts';
+import { headerOnly, headerToWire } from '../kv/kv-response.ts';
+import type { UnaryCalls } from '../call/unary-calls.ts';
 
 /** A hash holds one slice of the history at a time. */
 const HASHING = { workBytes: 4 * 1024 * 1024 } as const;

@@ -6,8 +6,8 @@ import { fromBinary, toBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import type { Server } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
-import { descriptors as ofEtcd } from '@quorate/proto/etcd/descriptors.js';
-import { descriptors as ofOthers } from '@quorate/proto/quorate/descriptors.js';
+import { descriptors as ofEtcd } from '../../../proto/gen/etcd/descriptors.ts';
+import { descriptors as ofOthers } from '../../../proto/gen/quorate/descriptors.ts';
 
 /**
  * Serves reflection for `services`, given by full name. It uses the descriptors that buf compiled, because those of

@@ -1,11 +1,11 @@
 /** Converts the outcomes that clients report, and that members forward to each other. */
-import type { ReportRequest, WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
-import { ITEM_ID_BYTES_MAX } from '#common/recipes/work-sets.js';
-import { OUTCOME_KINDS, OUTCOME_NAME_BYTES_MAX, OUTCOMES_MAX } from '#common/work-outcomes.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { clampedInteger } from '../../lib/integers.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { type ReportedOutcome, outcomeText } from '../../member/work/outcome.js';
+import type { ReportRequest, WorkOutcome } from '../../../proto/gen/quorate/v1/report.ts';
+import { ITEM_ID_BYTES_MAX } from '../../../common/recipes/work-sets.ts';
+import { OUTCOME_KINDS, OUTCOME_NAME_BYTES_MAX, OUTCOMES_MAX } from '../../../common/work-outcomes.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { clampedInteger } from '../../lib/integers.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { type ReportedOutcome, outcomeText } from '../../member/work/outcome.ts';
 
 /** Throws INVALID_GRANT if the request exceeds a limit. */
 export function outcomesFromRequest({ outcomes }: ReportRequest): readonly ReportedOutcome[] {

@@ -3,16 +3,16 @@ import {
   DiagnosisDefinition,
   type StuckItem,
   type StuckWork as WireStuckWork,
-} from '@quorate/proto/quorate/v1/diagnosis.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { clampedInteger, wholeMs } from '../../lib/integers.js';
-import type { ReportedWork } from '../../member/work/reported-work.js';
-import type { WorkMonitor } from '../../member/work/work-monitor.js';
-import { PROBLEM_CODES, type StuckWork } from '../../member/work/work-state.js';
-import { NOBODY } from '../../state/model/caller.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
-import { FLAT } from '../framing/wire-check.js';
-import { outcomesFromRequest } from './work-outcomes.js';
+} from '../../../proto/gen/quorate/v1/diagnosis.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { clampedInteger, wholeMs } from '../../lib/integers.ts';
+import type { ReportedWork } from '../../member/work/reported-work.ts';
+import type { WorkMonitor } from '../../member/work/work-monitor.ts';
+import { PROBLEM_CODES, type StuckWork } from '../../member/work/work-state.ts';
+import { NOBODY } from '../../state/model/caller.ts';
+import type { UnaryCalls } from '../call/unary-calls.ts';
+import { FLAT } from '../framing/wire-check.ts';
+import { outcomesFromRequest } from './work-outcomes.ts';
 
 export type WorkSource = Pick<WorkMonitor, 'report' | 'agesOf'>;
 export type OutcomeSink = Pick<ReportedWork, 'fromClient'>;

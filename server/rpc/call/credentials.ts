@@ -1,9 +1,9 @@
 /** Extracts a client's token, certificate name, address and trace context from the headers of a call. */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { CLIENT_NAME_HEADER, decodeClientName } from '#common/client-name.js';
-import { HEARTBEATS_HEADER } from '#common/heartbeats.js';
-import type { Credentials } from '../../member/auth/auth-member.js';
+import { CLIENT_NAME_HEADER, decodeClientName } from '../../../common/client-name.ts';
+import { HEARTBEATS_HEADER } from '../../../common/heartbeats.ts';
+import type { Credentials } from '../../member/auth/auth-member.ts';
 
 /** Request headers or gRPC metadata, with lowercase names. */
 export type CallMetadata = Readonly<Record<string, unknown>>;

@@ -4,12 +4,12 @@
  * value and limit from the percent-encoded `quorate-detail` trailer.
  */
 import { status } from '@grpc/grpc-js';
-import { Outcome } from '@quorate/proto/quorate/v1/session.js';
-import { formatId } from '#common/format.js';
-import { InvariantError } from '#common/assert.js';
-import { QuorateError, type ErrorCode } from '../../lib/quorate-error.js';
-import type { Refusal } from '../../state/model/refusal.js';
-import { MalformedMessage } from '../framing/codec.js';
+import { Outcome } from '../../../proto/gen/quorate/v1/session.ts';
+import { formatId } from '../../../common/format.ts';
+import { InvariantError } from '../../../common/assert.ts';
+import { QuorateError, type ErrorCode } from '../../lib/quorate-error.ts';
+import type { Refusal } from '../../state/model/refusal.ts';
+import { MalformedMessage } from '../framing/codec.ts';
 
 export const codeTrailer = 'quorate-code';
 export const detailTrailer = 'quorate-detail';
@@ -162,9 +162,11 @@ export function isErrorCode(text: string): text is ErrorCode {
 /** Wraps an error so that it is sent with its usual message but with the gRPC status UNKNOWN. */
 export class UnknownStatusError extends Error {
   override readonly name = 'UnknownStatusError';
+  readonly refusal: QuorateError;
 
-  constructor(readonly refusal: QuorateError) {
+  constructor(refusal: QuorateError) {
     super(refusal.message, { cause: refusal });
+    this.refusal = refusal;
   }
 }
 

@@ -2,13 +2,13 @@
  * Sends heartbeats on the streams whose clients request them (proto/quorate/v1/heartbeat.proto). They are gRPC messages
  * on each stream, because a proxy answers HTTP/2 pings itself and may send each stream to another member.
  */
-import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
-import { HEARTBEAT_MS } from '#common/heartbeats.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { CRC32, crcOver } from '../../lib/crc.js';
-import type { Member } from '../../member/member.js';
-import { encodeMessage } from '../framing/codec.js';
-import type { MessageStream, ServeStream, StreamReader } from './message-stream.js';
+import { HeartbeatFrame, ServingState } from '../../../proto/gen/quorate/v1/heartbeat.ts';
+import { HEARTBEAT_MS } from '../../../common/heartbeats.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { CRC32, crcOver } from '../../lib/crc.ts';
+import type { Member } from '../../member/member.ts';
+import { encodeMessage } from '../framing/codec.ts';
+import type { MessageStream, ServeStream, StreamReader } from './message-stream.ts';
 
 /** The interval grows with the number of streams, so that a member sends at most this many periodic heartbeats. */
 export const HEARTBEATS_PER_SECOND_MAX = 1_000;

@@ -4,15 +4,15 @@
  */
 import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
-import type { Clock } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Credentials } from '../../member/auth/auth-member.js';
-import { MessageBundle } from '../framing/message-bundle.js';
-import { addressOn, credentialsIn, HERE, requiresLeader } from './credentials.js';
-import { type GrpcStatus, wireErrors, wireStatusOf } from './errors.js';
-import type { MessageStream, ServeStream, StreamReader } from './message-stream.js';
-import { MethodRegistry } from './registry.js';
-import type { CallInfo, UnaryCall } from './unary-call.js';
+import type { Clock } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Credentials } from '../../member/auth/auth-member.ts';
+import { MessageBundle } from '../framing/message-bundle.ts';
+import { addressOn, credentialsIn, HERE, requiresLeader } from './credentials.ts';
+import { type GrpcStatus, wireErrors, wireStatusOf } from './errors.ts';
+import type { MessageStream, ServeStream, StreamReader } from './message-stream.ts';
+import { MethodRegistry } from './registry.ts';
+import type { CallInfo, UnaryCall } from './unary-call.ts';
 
 /**
  * The final status of an in-process call.

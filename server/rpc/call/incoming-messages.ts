@@ -1,5 +1,5 @@
 /** Exposes the request messages of a stream as an async iterator, and buffers only a few of them. */
-import type { MessageStream, StreamReader } from './message-stream.js';
+import type { MessageStream, StreamReader } from './message-stream.ts';
 
 /** The stream is paused when this many messages are buffered, and resumed when the buffer is empty. */
 const WAITING_MAX = 4;

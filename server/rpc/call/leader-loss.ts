@@ -2,9 +2,9 @@
  * Ends streams once this member has not been serving for three election timeouts, so that their clients fail over to
  * another member. Streams that open later end after at most the same time. All streams share one timer.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { type Member, READY_ELECTIONS } from '../../member/member.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { type Member, READY_ELECTIONS } from '../../member/member.ts';
 
 type Source = Pick<Member, 'expectsLeader' | 'servingState' | 'onServingChange'>;
 

@@ -2,7 +2,7 @@
  * Tracks the calls that can run indefinitely: streams, and calls that wait for a lock or an election. Shutdown does not
  * wait for these calls. It fails them with STOPPED at once, so that their clients fail over.
  */
-import { QuorateError } from '../../lib/quorate-error.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
 
 const noop = (): void => undefined;
 

@@ -1,9 +1,9 @@
 /** The transport-independent view of a streaming call: encoded messages in and out, with backpressure both ways. */
 import { status } from '@grpc/grpc-js';
-import { ownCopy } from '#common/own-copy.js';
-import type { MessageBundle } from '../framing/message-bundle.js';
-import type { GrpcStatus } from './errors.js';
-import type { CallInfo } from './unary-call.js';
+import { ownCopy } from '../../../common/own-copy.ts';
+import type { MessageBundle } from '../framing/message-bundle.ts';
+import type { GrpcStatus } from './errors.ts';
+import type { CallInfo } from './unary-call.ts';
 
 /** The server side of a streaming call. Each transport implements it. */
 export interface MessageStream extends CallInfo {

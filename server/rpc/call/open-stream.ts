@@ -1,11 +1,11 @@
 /** Lets a streaming method be written as an async function that sends responses in a loop. */
-import type { Logger } from '../../lib/logger.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Caller } from '../../state/model/caller.js';
-import { wireStatusOf } from './errors.js';
-import type { MessageStream, StreamReader } from './message-stream.js';
-import type { StreamCalls } from './registry.js';
-import type { StreamGuard } from './stream-guard.js';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { wireStatusOf } from './errors.ts';
+import type { MessageStream, StreamReader } from './message-stream.ts';
+import type { StreamCalls } from './registry.ts';
+import type { StreamGuard } from './stream-guard.ts';
 
 /** The dependencies of a service's streaming methods. */
 export interface StreamDeps {

@@ -1,5 +1,5 @@
 /** Counts a partly received message against the memory limit, so that unfinished messages cannot exhaust memory. */
-import { countedBytesMin, type RequestLimiter } from './request-limiter.js';
+import { countedBytesMin, type RequestLimiter } from './request-limiter.ts';
 
 export type MemoryBudget = Pick<RequestLimiter, 'reserve' | 'release'>;
 

@@ -3,8 +3,8 @@
  * completes them. Unread requests stay in the socket, where they use no heap and do not delay other clients.
  */
 import { performance } from 'node:perf_hooks';
-import type { Clock } from '../../lib/clock.js';
-import { nextSlice } from './time-slices.js';
+import type { Clock } from '../../lib/clock.ts';
+import { nextSlice } from './time-slices.ts';
 
 /** A connection with more pending calls than this is throttled, so that it cannot monopolize the event loop. */
 const OPEN_MAX = 64;

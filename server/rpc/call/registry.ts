@@ -1,14 +1,14 @@
 /** The table of gRPC methods that a server offers. Services register each method here once; transports look it up. */
-import { HeapAccount } from '../../lib/heap-account.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { MethodStats, CallStats, CallType } from '../../stats/call-stats.js';
+import { HeapAccount } from '../../lib/heap-account.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { MethodStats, CallStats, CallType } from '../../stats/call-stats.ts';
 import { status } from '@grpc/grpc-js';
-import { MessageBundle } from '../framing/message-bundle.js';
-import { type GrpcStatus, wireStatusOf } from './errors.js';
-import type { Heartbeats } from './heartbeats.js';
-import { IGNORING_READER, type MessageStream, type ServeStream, type StreamReader } from './message-stream.js';
-import type { ServeUnary } from './unary-call.js';
-import { isHeapReserved, senderLabel } from '../../lib/owners.js';
+import { MessageBundle } from '../framing/message-bundle.ts';
+import { type GrpcStatus, wireStatusOf } from './errors.ts';
+import type { Heartbeats } from './heartbeats.ts';
+import { IGNORING_READER, type MessageStream, type ServeStream, type StreamReader } from './message-stream.ts';
+import type { ServeUnary } from './unary-call.ts';
+import { isHeapReserved, senderLabel } from '../../lib/owners.ts';
 
 /** The heap of an open stream: its HTTP/2 stream, its handler and its listeners. */
 const STREAM_BYTES = 6 * 1024;

@@ -3,8 +3,8 @@
  * request over a limit fails with TOO_MANY_REQUESTS. Shutdown uses it to wait for the last request.
  */
 import { getHeapStatistics } from 'node:v8';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { HeapAccount } from '../../lib/heap-account.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { HeapAccount } from '../../lib/heap-account.ts';
 
 /** The maximum size of a response. Clients must page larger reads. Encoding needs about three times as much memory. */
 export const answerBytesMax = 128 * 1024 * 1024;
@@ -26,9 +26,12 @@ export class RequestLimiter {
   #bytesHeld = 0;
   #isClosed = false;
   #idle: PromiseWithResolvers<void> | undefined;
+  readonly heap: HeapAccount;
 
   /** This class counts encoded bytes, which are outside the heap. Each request reserves what it decodes in `heap`. */
-  constructor(readonly heap = new HeapAccount()) {}
+  constructor(heap = new HeapAccount()) {
+    this.heap = heap;
+  }
 
   /** Admits a request of this size. Throws STOPPED or TOO_MANY_REQUESTS, in which case `leave` must not be called. */
   enter(bytes: number): void {

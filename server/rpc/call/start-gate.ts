@@ -1,12 +1,12 @@
 /** Rejects client calls on every transport until a startup task is complete. */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import type { Clock } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Member } from '../../member/member.js';
-import { wireStatusOf } from './errors.js';
-import { IGNORING_READER } from './message-stream.js';
-import { type MethodRegistry, methodPath } from './registry.js';
-import type { ServeUnary, UnaryCall } from './unary-call.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Member } from '../../member/member.ts';
+import { wireStatusOf } from './errors.ts';
+import { IGNORING_READER } from './message-stream.ts';
+import { type MethodRegistry, methodPath } from './registry.ts';
+import type { ServeUnary, UnaryCall } from './unary-call.ts';
 
 export interface StartGate {
   /** Whether calls are served. Once true, it stays true. */

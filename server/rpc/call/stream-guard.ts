@@ -2,13 +2,13 @@
  * Ends a client's stream when the member shuts down, when it loses its leader and the client requires one, or when the
  * client's authentication is no longer valid. As in etcd, a learner rejects every stream that uses these checks.
  */
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { AuthMember } from '../../member/auth/auth-member.js';
-import type { Member } from '../../member/member.js';
-import { type Caller, NOBODY } from '../../state/model/caller.js';
-import type { LeaderLoss } from './leader-loss.js';
-import type { LongCalls } from './long-calls.js';
-import type { CallInfo } from './unary-call.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { AuthMember } from '../../member/auth/auth-member.ts';
+import type { Member } from '../../member/member.ts';
+import { type Caller, NOBODY } from '../../state/model/caller.ts';
+import type { LeaderLoss } from './leader-loss.ts';
+import type { LongCalls } from './long-calls.ts';
+import type { CallInfo } from './unary-call.ts';
 
 export interface StreamGuardDeps {
   readonly member: Pick<Member, 'isLearner'>;

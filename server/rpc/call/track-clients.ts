@@ -1,7 +1,7 @@
 /** Connects the transports to ClientPresence. */
 import type { Socket } from 'node:net';
-import { type ClientPresence, isClientCall } from '../../lib/client-presence.js';
-import type { InProcessTransport, LocalStreamHandler } from './in-process.js';
+import { type ClientPresence, isClientCall } from '../../lib/client-presence.ts';
+import type { InProcessTransport, LocalStreamHandler } from './in-process.ts';
 
 /** Returns a listener for the request paths of an HTTP/2 connection, which is tracked from its first client call. */
 export function trackSocket(

@@ -1,6 +1,6 @@
 /** The transport-independent view of a unary call. Each transport implements it, and services use nothing else. */
-import type { Credentials } from '../../member/auth/auth-member.js';
-import type { GrpcStatus } from './errors.js';
+import type { Credentials } from '../../member/auth/auth-member.ts';
+import type { GrpcStatus } from './errors.ts';
 
 /** The request metadata of a unary or streaming call. */
 export interface CallInfo {

@@ -3,27 +3,27 @@
  * encoding, deadlines, error mapping, metrics and the audit log.
  */
 import { status as codes } from '@grpc/grpc-js';
-import { ownCopy } from '#common/own-copy.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { traceFields } from '../../lib/trace-context.js';
-import { decodedBytes } from '../../lib/decoded-bytes.js';
-import { REQUEST_BYTES, RequestMemory } from '../../lib/request-memory.js';
-import type { MethodStats, CallStats } from '../../stats/call-stats.js';
-import type { AuthMember, Credentials } from '../../member/auth/auth-member.js';
-import type { Member, RequestOptions } from '../../member/member.js';
-import type { Action } from '../../state/auth/authorize.js';
-import { type Caller, NOBODY } from '../../state/model/caller.js';
-import { audit } from '../../member/auth/audit.js';
-import { auditTargetOf } from './audit-target.js';
-import { type MethodRegistry, methodPath } from './registry.js';
-import { decodeMessage, encodeMessage, type MessageType } from '../framing/codec.js';
-import { wireStatusOf, type WireStatus } from './errors.js';
-import type { LongCalls } from './long-calls.js';
-import { countedBytesMin, type RequestLimiter } from './request-limiter.js';
-import type { UnaryCall } from './unary-call.js';
-import { FLAT, type MessageShape } from '../framing/wire-check.js';
+import { ownCopy } from '../../../common/own-copy.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { traceFields } from '../../lib/trace-context.ts';
+import { decodedBytes } from '../../lib/decoded-bytes.ts';
+import { REQUEST_BYTES, RequestMemory } from '../../lib/request-memory.ts';
+import type { MethodStats, CallStats } from '../../stats/call-stats.ts';
+import type { AuthMember, Credentials } from '../../member/auth/auth-member.ts';
+import type { Member, RequestOptions } from '../../member/member.ts';
+import type { Action } from '../../state/auth/authorize.ts';
+import { type Caller, NOBODY } from '../../state/model/caller.ts';
+import { audit } from '../../member/auth/audit.ts';
+import { auditTargetOf } from './audit-target.ts';
+import { type MethodRegistry, methodPath } from './registry.ts';
+import { decodeMessage, encodeMessage, type MessageType } from '../framing/codec.ts';
+import { wireStatusOf, type WireStatus } from './errors.ts';
+import type { LongCalls } from './long-calls.ts';
+import { countedBytesMin, type RequestLimiter } from './request-limiter.ts';
+import type { UnaryCall } from './unary-call.ts';
+import { FLAT, type MessageShape } from '../framing/wire-check.ts';
 
 /**
  * The permission that a method requires before its handler runs.

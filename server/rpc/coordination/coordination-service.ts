@@ -1,9 +1,9 @@
 /** The gRPC service quorate.v1.Coordination: locks, semaphores and elections. */
-import { CoordinationDefinition, GrantObserveRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { ownCopy } from '#common/own-copy.js';
-import { byteStringFrom } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { traceFields } from '../../lib/trace-context.js';
+import { CoordinationDefinition, GrantObserveRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { ownCopy } from '../../../common/own-copy.ts';
+import { byteStringFrom } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { traceFields } from '../../lib/trace-context.ts';
 import {
   DESCRIBE_NAMES_MAX,
   EVERY_NAME,
@@ -11,10 +11,10 @@ import {
   type GrantMember,
   type QueuesReply,
   type RankedReply,
-} from '../../member/grant-member.js';
-import { LINEARIZABLE, SERIALIZABLE } from '../../member/member.js';
-import { decodeMessage } from '../framing/codec.js';
-import { acquireToWire, bytesOfQueues, encodeDescribe, encodeObserve } from './grant-response.js';
+} from '../../member/grant-member.ts';
+import { LINEARIZABLE, SERIALIZABLE } from '../../member/member.ts';
+import { decodeMessage } from '../framing/codec.ts';
+import { acquireToWire, bytesOfQueues, encodeDescribe, encodeObserve } from './grant-response.ts';
 import {
   acquireFrom,
   changeFrom,
@@ -26,12 +26,12 @@ import {
   proclaimFrom,
   releaseFrom,
   releaseOwnedFrom,
-} from './grant-request.js';
-import { headerOnly, headerToWire } from '../kv/kv-response.js';
-import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.js';
-import { type CallContext, type UnaryCalls, WAITING } from '../call/unary-calls.js';
-import { needsSlices } from '../kv/large-response.js';
+} from './grant-request.ts';
+import { headerOnly, headerToWire } from '../kv/kv-response.ts';
+import { assertFits, type KvLimits } from '../kv/kv-service.ts';
+import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.ts';
+import { type CallContext, type UnaryCalls, WAITING } from '../call/unary-calls.ts';
+import { needsSlices } from '../kv/large-response.ts';
 
 export interface CoordinationDeps extends StreamDeps {
   readonly grants: GrantMember;

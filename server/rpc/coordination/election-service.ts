@@ -6,23 +6,23 @@ import {
   type LeaderKey,
   type ProclaimRequest,
   type ResignRequest,
-} from '@quorate/proto/etcd/election.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { clampedInteger } from '../../lib/integers.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { Election, type Leadership } from '../../member/concurrency/election.js';
-import type { Header } from '../../member/member.js';
-import { enqueueBytes } from '../../member/concurrency/key-queue.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { withRequest } from '../call/message-stream.js';
-import { headerToWire, keyValueToWire } from '../kv/kv-response.js';
-import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import type { LockDeps } from './lock-service.js';
-import { openStream, type StreamDeps } from '../call/open-stream.js';
-import { withLease } from '../lease/own-lease.js';
-import { withUnknownStatus } from './unknown-status.js';
-import { type CallContext, type UnaryCalls, WAITING } from '../call/unary-calls.js';
-import { FLAT } from '../framing/wire-check.js';
+} from '../../../proto/gen/etcd/election.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { clampedInteger } from '../../lib/integers.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { Election, type Leadership } from '../../member/concurrency/election.ts';
+import type { Header } from '../../member/member.ts';
+import { enqueueBytes } from '../../member/concurrency/key-queue.ts';
+import { decodeMessage, encodeMessage } from '../framing/codec.ts';
+import { withRequest } from '../call/message-stream.ts';
+import { headerToWire, keyValueToWire } from '../kv/kv-response.ts';
+import { assertFits, type KvLimits } from '../kv/kv-service.ts';
+import type { LockDeps } from './lock-service.ts';
+import { openStream, type StreamDeps } from '../call/open-stream.ts';
+import { withLease } from '../lease/own-lease.ts';
+import { withUnknownStatus } from './unknown-status.ts';
+import { type CallContext, type UnaryCalls, WAITING } from '../call/unary-calls.ts';
+import { FLAT } from '../framing/wire-check.ts';
 
 export interface ElectionDeps extends LockDeps, StreamDeps {
   readonly header: (revision: number) => Header;

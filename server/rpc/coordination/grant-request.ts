@@ -9,12 +9,12 @@ import {
   type GrantProclaimRequest,
   type GrantReleaseOwnedRequest,
   type GrantReleaseRequest,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import { GRANT_READ_KEYS_MAX } from '#common/grant-values.js';
-import { type ByteString, byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { AwaitRequest } from '../../member/grant-member.js';
-import type { GrantOrder, RankedName } from '../../member/grant-ranking.js';
+} from '../../../proto/gen/quorate/v1/coordination.ts';
+import { GRANT_READ_KEYS_MAX } from '../../../common/grant-values.ts';
+import { type ByteString, byteStringFrom, compareByteStrings } from '../../lib/bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { AwaitRequest } from '../../member/grant-member.ts';
+import type { GrantOrder, RankedName } from '../../member/grant-ranking.ts';
 import type {
   GrantAcquireCommand,
   GrantExtendCommand,
@@ -22,10 +22,10 @@ import type {
   GrantProclaimCommand,
   GrantReleaseCommand,
   GrantReleaseOwnedCommand,
-} from '../../state/model/command.js';
-import { checkAttemptId, checkGrantName, checkAcquire, checkOwned } from '../../state/grant/check-acquire.js';
-import { throwIfRefused } from '../call/errors.js';
-import type { GrantMode } from '../../state/model/grant-entry.js';
+} from '../../state/model/command.ts';
+import { checkAttemptId, checkGrantName, checkAcquire, checkOwned } from '../../state/grant/check-acquire.ts';
+import { throwIfRefused } from '../call/errors.ts';
+import type { GrantMode } from '../../state/model/grant-entry.ts';
 
 const modes: readonly (GrantMode | undefined)[] = ['exclusive', 'shared'];
 

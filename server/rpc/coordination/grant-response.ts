@@ -9,8 +9,8 @@ import {
   GrantObserveResponse,
   GrantQueue as WireQueue,
   GrantWait,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import { bytesFrom } from '../../lib/bytes.js';
+} from '../../../proto/gen/quorate/v1/coordination.ts';
+import { bytesFrom } from '../../lib/bytes.ts';
 import {
   type AcquireReply,
   type AwaitReply,
@@ -20,12 +20,12 @@ import {
   type QueuesReply,
   type RankedReply,
   remainingMsOf,
-} from '../../member/grant-member.js';
-import type { Header } from '../../member/member.js';
-import type { RankedName } from '../../member/grant-ranking.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
-import { headerToWire } from '../kv/kv-response.js';
-import { encodeWith } from '../framing/codec.js';
+} from '../../member/grant-member.ts';
+import type { Header } from '../../member/member.ts';
+import type { RankedName } from '../../member/grant-ranking.ts';
+import type { GrantEntry } from '../../state/model/grant-entry.ts';
+import { headerToWire } from '../kv/kv-response.ts';
+import { encodeWith } from '../framing/codec.ts';
 
 export function acquireToWire(reply: AcquireReply): GrantAcquireResponse {
   return { place: BigInt(reply.place), ...grantToWire(reply) };

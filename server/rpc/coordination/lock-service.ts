@@ -1,14 +1,14 @@
 /** etcd's gRPC service v3lockpb.Lock. As in etcd, contenders queue by creating keys under the lock's name. */
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import type { Member } from '../../member/member.js';
-import { type KeyQueueDeps, enqueueBytes, KeyQueue } from '../../member/concurrency/key-queue.js';
-import { headerOnly, headerToWire } from '../kv/kv-response.js';
-import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import { deleteRangeFrom } from '../kv/kv-request.js';
-import { type OwnLeases, withLease } from '../lease/own-lease.js';
-import { withUnknownStatus } from './unknown-status.js';
-import { type UnaryCalls, WAITING } from '../call/unary-calls.js';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import type { Member } from '../../member/member.ts';
+import { type KeyQueueDeps, enqueueBytes, KeyQueue } from '../../member/concurrency/key-queue.ts';
+import { headerOnly, headerToWire } from '../kv/kv-response.ts';
+import { assertFits, type KvLimits } from '../kv/kv-service.ts';
+import { deleteRangeFrom } from '../kv/kv-request.ts';
+import { type OwnLeases, withLease } from '../lease/own-lease.ts';
+import { withUnknownStatus } from './unknown-status.ts';
+import { type UnaryCalls, WAITING } from '../call/unary-calls.ts';
 
 export interface LockDeps extends KeyQueueDeps {
   readonly kv: Pick<Member, 'txn' | 'deleteRange'>;

@@ -1,6 +1,6 @@
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
-import { UnknownStatusError } from '../call/errors.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { UnaryCalls } from '../call/unary-calls.ts';
+import { UnknownStatusError } from '../call/errors.ts';
 
 /** etcd's Lock and Election services report these errors with the status UNKNOWN. Clients recognize them by text. */
 const CODES: ReadonlySet<string> = new Set([

@@ -3,9 +3,9 @@
  * messages. Decoding rejects input that is not exactly one well-formed message.
  */
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
-import { messageOf } from '../../lib/quorate-error.js';
-import { ReusedWriter } from '../../lib/reused-writer.js';
-import { FLAT, type MessageShape, wireFault } from './wire-check.js';
+import { messageOf } from '../../lib/quorate-error.ts';
+import { ReusedWriter } from '../../lib/reused-writer.ts';
+import { FLAT, type MessageShape, wireFault } from './wire-check.ts';
 
 /** The codec that ts-proto generates for a message type. */
 export interface MessageType<T> {

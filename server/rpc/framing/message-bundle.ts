@@ -7,7 +7,7 @@
  * message header, and calls `copy(buffer, 5)`. A bundle implements `byteLength` and `copy`, and overwrites the whole
  * buffer with its own frames. message-bundle.test.ts checks this against the installed grpc-js.
  */
-import { FRAME_HEADER_BYTES, writeFrameHeader } from './message-frame.js';
+import { FRAME_HEADER_BYTES, writeFrameHeader } from './message-frame.ts';
 
 /** The parts of one encoded message, in order. */
 export type Message = readonly Uint8Array[];

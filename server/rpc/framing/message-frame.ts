@@ -1,6 +1,6 @@
 /** The gRPC message header: a compression flag (1 byte) and the message length (4 bytes, big-endian). */
 
-import { writeUint32 } from '../../lib/wire-writer.js';
+import { writeUint32 } from '../../lib/wire-writer.ts';
 
 export const FRAME_HEADER_BYTES = 5;
 export const NOT_COMPRESSED = 0;

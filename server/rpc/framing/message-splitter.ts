@@ -1,16 +1,15 @@
 /** Splits the incoming bytes of a stream into length-prefixed gRPC messages. */
-import { append } from '../../lib/pieces.js';
-import { FRAME_HEADER_BYTES, NOT_COMPRESSED, tooLargeText } from './message-frame.js';
+import { append } from '../../lib/pieces.ts';
+import { FRAME_HEADER_BYTES, NOT_COMPRESSED, tooLargeText } from './message-frame.ts';
 
 export class FramingError extends Error {
   override readonly name = 'FramingError';
+  /** True if the message exceeds the size limit; false if it is malformed. */
+  readonly isTooLarge: boolean;
 
-  constructor(
-    message: string,
-    /** True if the message exceeds the size limit; false if it is malformed. */
-    readonly isTooLarge: boolean,
-  ) {
+  constructor(message: string, isTooLarge: boolean) {
     super(message);
+    this.isTooLarge = isTooLarge;
   }
 }
 

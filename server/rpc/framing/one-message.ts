@@ -1,6 +1,6 @@
 /** Collects the single length-prefixed gRPC message of a unary request, with a bound on the buffered size. */
-import { append } from '../../lib/pieces.js';
-import { FRAME_HEADER_BYTES, NOT_COMPRESSED } from './message-frame.js';
+import { append } from '../../lib/pieces.ts';
+import { FRAME_HEADER_BYTES, NOT_COMPRESSED } from './message-frame.ts';
 
 const NOTHING = Buffer.alloc(0);
 

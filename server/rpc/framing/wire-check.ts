@@ -3,7 +3,7 @@
  * of a message, skip field number 0, and truncate lengths to 32 bits. Like etcd, Quorate rejects such a request
  * entirely. Otherwise its readable part would be executed.
  */
-import type { MessageShape } from '../../lib/decoded-bytes.js';
+import type { MessageShape } from '../../lib/decoded-bytes.ts';
 
 export type { MessageShape };
 

@@ -7,16 +7,16 @@ import {
   type StatusObject,
   type sendUnaryData,
 } from '@grpc/grpc-js';
-import type { Clock } from '../../lib/clock.js';
-import type { Credentials } from '../../member/auth/auth-member.js';
-import { commonName, credentialsIn, requiresLeader } from '../call/credentials.js';
-import { errorTrailers, type GrpcStatus } from '../call/errors.js';
-import type { MessageStream, ServeStream, StreamReader } from '../call/message-stream.js';
-import type { MethodRegistry } from '../call/registry.js';
-import type { CallInfo, UnaryCall } from '../call/unary-call.js';
-import { passBytes } from '../framing/codec.js';
-import { MessageBundle, serializeBundle } from '../framing/message-bundle.js';
-import { watchDisconnect } from './disconnect.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Credentials } from '../../member/auth/auth-member.ts';
+import { commonName, credentialsIn, requiresLeader } from '../call/credentials.ts';
+import { errorTrailers, type GrpcStatus } from '../call/errors.ts';
+import type { MessageStream, ServeStream, StreamReader } from '../call/message-stream.ts';
+import type { MethodRegistry } from '../call/registry.ts';
+import type { CallInfo, UnaryCall } from '../call/unary-call.ts';
+import { passBytes } from '../framing/codec.ts';
+import { MessageBundle, serializeBundle } from '../framing/message-bundle.ts';
+import { watchDisconnect } from './disconnect.ts';
 
 type LibraryCall = ServerUnaryCall<Buffer, Buffer>;
 type LibraryStream = ServerDuplexStream<Buffer, Buffer | MessageBundle>;

@@ -1,7 +1,7 @@
 /** The TLS credentials with which a member dials a peer or etcd. They explain a failed handshake. */
-import { Dialer, handshake } from '#common/platform/dialer.js';
-import type { DialTls } from '../../tls/certificates.js';
-import { dialProblem } from '../../tls/handshake-problems.js';
+import { Dialer, handshake } from '../../../common/platform/dialer.ts';
+import type { DialTls } from '../../tls/certificates.ts';
+import { dialProblem } from '../../tls/handshake-problems.ts';
 
 /** Receives the reason when a handshake fails because of the TLS configuration, and not because of the network. */
 export type OnProblem = (problem: string) => void;

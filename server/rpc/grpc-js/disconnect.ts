@@ -3,7 +3,7 @@
  * this reads private fields of grpc-js and Node.js. test/server/rpc/lease/disconnect.slow.test.ts covers that access.
  */
 import { constants, type ServerHttp2Stream } from 'node:http2';
-import { isClosedByRemote } from '../call/remote-close.js';
+import { isClosedByRemote } from '../call/remote-close.ts';
 
 interface PrivateCall {
   readonly call: { readonly stream: ServerHttp2Stream & { readonly _readableState: { readonly ended: boolean } } };

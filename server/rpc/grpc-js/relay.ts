@@ -10,15 +10,15 @@ import {
   type IncomingHttpHeaders,
 } from 'node:http2';
 import type { Duplex } from 'node:stream';
-import type { Timer } from '../../lib/clock.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { CONNECTION_BYTES, tryRetainConnection } from '../listener/connection-memory.js';
-import { encodeHeaders } from '../http2/hpack-encoder.js';
-import type { RequestHeaders } from '../http2/hpack-decoder.js';
-import { duplexPair } from './duplex-pair.js';
-import type { RoundTrips } from '../http2/round-trips.js';
-import type { DataReader, Http2Stream } from '../http2/stream.js';
-import { hasGrpcContentType } from '../framing/headers.js';
+import type { Timer } from '../../lib/clock.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { CONNECTION_BYTES, tryRetainConnection } from '../listener/connection-memory.ts';
+import { encodeHeaders } from '../http2/hpack-encoder.ts';
+import type { RequestHeaders } from '../http2/hpack-decoder.ts';
+import { duplexPair } from './duplex-pair.ts';
+import type { RoundTrips } from '../http2/round-trips.ts';
+import type { DataReader, Http2Stream } from '../http2/stream.ts';
+import { hasGrpcContentType } from '../framing/headers.ts';
 
 /**
  * Maximum open plus reset streams on one in-memory HTTP/2 session, after which a new session is started. Node.js closes

@@ -6,16 +6,16 @@ import type { Http2Server, ServerHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
-import { assert } from '#common/assert.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import type { MemoryBudget } from '../call/partial-message.js';
-import type { MethodRegistry } from '../call/registry.js';
-import { CloseLog } from '../listener/close-log.js';
-import { registerMethods } from './calls.js';
-import { interceptStreams, type StreamListener } from './stream-hook.js';
-import type { ClientPresence } from '../../lib/client-presence.js';
-import { trackSocket } from '../call/track-clients.js';
+import { assert } from '../../../common/assert.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import type { MemoryBudget } from '../call/partial-message.ts';
+import type { MethodRegistry } from '../call/registry.ts';
+import { CloseLog } from '../listener/close-log.ts';
+import { registerMethods } from './calls.ts';
+import { interceptStreams, type StreamListener } from './stream-hook.ts';
+import type { ClientPresence } from '../../lib/client-presence.ts';
+import { trackSocket } from '../call/track-clients.ts';
 
 /** How long the client has to close the socket after the server has ended its side. */
 const LINGER_MS = 2_000;

@@ -1,11 +1,11 @@
 /** Inspects each HTTP/2 request before grpc-js does: some are not gRPC, and some would crash or exhaust the process. */
 import { constants, type Http2Server, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
-import { assert } from '#common/assert.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
-import { hasGrpcContentType, timeoutMsFrom } from '../framing/headers.js';
-import { FRAME_HEADER_BYTES } from '../framing/message-frame.js';
-import { GOAWAY_STREAM_ID } from '../http2/frames.js';
+import { assert } from '../../../common/assert.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { PartialMessage, type MemoryBudget } from '../call/partial-message.ts';
+import { hasGrpcContentType, timeoutMsFrom } from '../framing/headers.ts';
+import { FRAME_HEADER_BYTES } from '../framing/message-frame.ts';
+import { GOAWAY_STREAM_ID } from '../http2/frames.ts';
 
 export type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, ...rest: unknown[]) => void;
 

@@ -5,15 +5,15 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { status } from '@grpc/grpc-js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { addressOf, type EndpointUrl, isSecure, parseEndpointUrl, schemeOf } from '../../lib/endpoint-url.js';
-import type { DialTls } from '../../tls/certificates.js';
-import { dialProblem } from '../../tls/handshake-problems.js';
-import { type ResponseReader, ClientConnection } from '../http2/client-connection.js';
-import { FRAME_HEAD_BYTES } from '../http2/frames.js';
-import type { RequestHeaders } from '../http2/hpack-decoder.js';
-import { totalLength, fill, FRAME_HEADER_BYTES, writeFramed, writeFrameHeader } from '../framing/message-frame.js';
-import { MessageSplitter } from '../framing/message-splitter.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { addressOf, type EndpointUrl, isSecure, parseEndpointUrl, schemeOf } from '../../lib/endpoint-url.ts';
+import type { DialTls } from '../../tls/certificates.ts';
+import { dialProblem } from '../../tls/handshake-problems.ts';
+import { type ResponseReader, ClientConnection } from '../http2/client-connection.ts';
+import { FRAME_HEAD_BYTES } from '../http2/frames.ts';
+import type { RequestHeaders } from '../http2/hpack-decoder.ts';
+import { totalLength, fill, FRAME_HEADER_BYTES, writeFramed, writeFrameHeader } from '../framing/message-frame.ts';
+import { MessageSplitter } from '../framing/message-splitter.ts';
 
 export interface DialOptions {
   /** The peer's URL: `http://host:port` or `https://host:port`. */

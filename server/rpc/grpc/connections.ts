@@ -4,21 +4,21 @@
  */
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Credentials } from '../../member/auth/auth-member.js';
-import { addressOn, credentialsIn, requiresLeader } from '../call/credentials.js';
-import type { ReadThrottle } from '../call/read-throttle.js';
-import { isUncompressedGrpc, timeoutMsFrom } from '../framing/headers.js';
-import { Relay } from '../grpc-js/relay.js';
-import { type CommonServerOptions, GrpcJsServer } from '../grpc-js/server.js';
-import type { RequestHeaders } from '../http2/hpack-decoder.js';
-import { Http2Connection } from '../http2/server-connection.js';
-import type { DataReader, Http2Stream } from '../http2/stream.js';
-import { CloseLog } from '../listener/close-log.js';
-import { Http2MessageStream } from './message-stream.js';
-import { ARRIVING_BYTES, UnaryStream } from './unary-stream.js';
-import { HeapAccount } from '../../lib/heap-account.js';
-import { admitRelayed } from './relay-admission.js';
-import { trackSocket } from '../call/track-clients.js';
+import type { Credentials } from '../../member/auth/auth-member.ts';
+import { addressOn, credentialsIn, requiresLeader } from '../call/credentials.ts';
+import type { ReadThrottle } from '../call/read-throttle.ts';
+import { isUncompressedGrpc, timeoutMsFrom } from '../framing/headers.ts';
+import { Relay } from '../grpc-js/relay.ts';
+import { type CommonServerOptions, GrpcJsServer } from '../grpc-js/server.ts';
+import type { RequestHeaders } from '../http2/hpack-decoder.ts';
+import { Http2Connection } from '../http2/server-connection.ts';
+import type { DataReader, Http2Stream } from '../http2/stream.ts';
+import { CloseLog } from '../listener/close-log.ts';
+import { Http2MessageStream } from './message-stream.ts';
+import { ARRIVING_BYTES, UnaryStream } from './unary-stream.ts';
+import { HeapAccount } from '../../lib/heap-account.ts';
+import { admitRelayed } from './relay-admission.ts';
+import { trackSocket } from '../call/track-clients.ts';
 
 /** The values of `--grpc-server`. */
 export type GrpcServerKind = 'builtin' | 'grpc-js';

@@ -1,18 +1,18 @@
 /** Implements MessageStream on a stream of the built-in HTTP/2 server. */
 import { constants } from 'node:http2';
 import { status } from '@grpc/grpc-js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Credentials } from '../../member/auth/auth-member.js';
-import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
-import type { MessageStream, ServeStream, StreamReader } from '../call/message-stream.js';
-import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
-import type { CallInfo } from '../call/unary-call.js';
-import { MessageBundle } from '../framing/message-bundle.js';
-import { FRAME_HEADER_BYTES, writeFramed } from '../framing/message-frame.js';
-import { FramingError, MessageSplitter } from '../framing/message-splitter.js';
-import type { DataReader, Http2Stream } from '../http2/stream.js';
-import { responseHeaders, trailersOf } from './trailers.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Credentials } from '../../member/auth/auth-member.ts';
+import { type GrpcStatus, wireStatusOf } from '../call/errors.ts';
+import type { MessageStream, ServeStream, StreamReader } from '../call/message-stream.ts';
+import { PartialMessage, type MemoryBudget } from '../call/partial-message.ts';
+import type { CallInfo } from '../call/unary-call.ts';
+import { MessageBundle } from '../framing/message-bundle.ts';
+import { FRAME_HEADER_BYTES, writeFramed } from '../framing/message-frame.ts';
+import { FramingError, MessageSplitter } from '../framing/message-splitter.ts';
+import type { DataReader, Http2Stream } from '../http2/stream.ts';
+import { responseHeaders, trailersOf } from './trailers.ts';
 
 export interface MessageStreamOptions extends CallInfo {
   /** The client's `grpc-timeout`, or Infinity if it sent none. */

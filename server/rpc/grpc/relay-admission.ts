@@ -1,12 +1,12 @@
 /** Reserves heap for a request before it is relayed to grpc-js, such as plain HTTP over HTTP/2. */
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { RequestMemory } from '../../lib/request-memory.js';
-import { errorTrailers, wireStatusOf } from '../call/errors.js';
-import { hasGrpcContentType } from '../framing/headers.js';
-import type { RequestHeaders } from '../http2/hpack-decoder.js';
-import { encodeHeaders } from '../http2/hpack-encoder.js';
-import type { DataReader, Http2Stream } from '../http2/stream.js';
-import { trailersOnly } from './trailers.js';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { RequestMemory } from '../../lib/request-memory.ts';
+import { errorTrailers, wireStatusOf } from '../call/errors.ts';
+import { hasGrpcContentType } from '../framing/headers.ts';
+import type { RequestHeaders } from '../http2/hpack-decoder.ts';
+import { encodeHeaders } from '../http2/hpack-encoder.ts';
+import type { DataReader, Http2Stream } from '../http2/stream.ts';
+import { trailersOnly } from './trailers.ts';
 
 /** Both ends of a Node.js HTTP/2 stream, and the request and response objects of its handler. */
 const RELAYED_BYTES = 16 * 1024;

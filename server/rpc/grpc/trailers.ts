@@ -1,8 +1,8 @@
 /** The HPACK-encoded response headers and trailers of a gRPC call. */
 import type { OutgoingHttpHeaders } from 'node:http2';
 import { status } from '@grpc/grpc-js';
-import { errorTrailers, type GrpcStatus } from '../call/errors.js';
-import { encodeHeaders } from '../http2/hpack-encoder.js';
+import { errorTrailers, type GrpcStatus } from '../call/errors.ts';
+import { encodeHeaders } from '../http2/hpack-encoder.ts';
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' };
 

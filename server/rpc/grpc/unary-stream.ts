@@ -1,15 +1,15 @@
 /** Implements UnaryCall on a stream of the built-in HTTP/2 server. */
 import { status } from '@grpc/grpc-js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import type { Credentials } from '../../member/auth/auth-member.js';
-import type { Http2Stream, DataReader } from '../http2/stream.js';
-import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
-import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
-import { tooLargeText, writeFramed } from '../framing/message-frame.js';
-import { OneMessage } from '../framing/one-message.js';
-import { countedBytesMin } from '../call/request-limiter.js';
-import type { CallInfo, ServeUnary, UnaryCall } from '../call/unary-call.js';
-import { okTrailers, responseHeaders, trailersOnly } from './trailers.js';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import type { Credentials } from '../../member/auth/auth-member.ts';
+import type { Http2Stream, DataReader } from '../http2/stream.ts';
+import { PartialMessage, type MemoryBudget } from '../call/partial-message.ts';
+import { type GrpcStatus, wireStatusOf } from '../call/errors.ts';
+import { tooLargeText, writeFramed } from '../framing/message-frame.ts';
+import { OneMessage } from '../framing/one-message.ts';
+import { countedBytesMin } from '../call/request-limiter.ts';
+import type { CallInfo, ServeUnary, UnaryCall } from '../call/unary-call.ts';
+import { okTrailers, responseHeaders, trailersOnly } from './trailers.ts';
 
 export interface UnaryStreamOptions extends CallInfo {
   readonly deadline: number | undefined;

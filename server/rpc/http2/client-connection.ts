@@ -4,8 +4,8 @@
  */
 import { constants, type OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
-import { soon } from '../../lib/soon.js';
-import { ConnectionError } from './connection-error.js';
+import { soon } from '../../lib/soon.ts';
+import { ConnectionError } from './connection-error.ts';
 import {
   unpadPayload,
   flag,
@@ -16,11 +16,11 @@ import {
   frameType,
   PREFACE,
   writeFrameHead,
-} from './frames.js';
-import { HEADER_PARTS_MAX, HeaderDecoder, type RequestHeaders, tooManyHeaders } from './hpack-decoder.js';
-import { encodeHeaders } from './hpack-encoder.js';
-import { WriteBuffer } from './write-buffer.js';
-import { type DataReader, INITIAL_WINDOW_BYTES, Http2Stream, type StreamTransport, windowFrame } from './stream.js';
+} from './frames.ts';
+import { HEADER_PARTS_MAX, HeaderDecoder, type RequestHeaders, tooManyHeaders } from './hpack-decoder.ts';
+import { encodeHeaders } from './hpack-encoder.ts';
+import { WriteBuffer } from './write-buffer.ts';
+import { type DataReader, INITIAL_WINDOW_BYTES, Http2Stream, type StreamTransport, windowFrame } from './stream.ts';
 
 export interface ResponseReader extends DataReader {
   /** Called for the response headers, and again for the trailers. */

@@ -3,13 +3,12 @@ import { constants } from 'node:http2';
 /** An error that closes the HTTP/2 connection: the remote end violated the protocol or exceeded a limit. */
 export class ConnectionError extends Error {
   override readonly name = 'ConnectionError';
+  /** The HTTP/2 error code, one of `constants.NGHTTP2_*`. */
+  readonly code: number;
 
-  constructor(
-    /** The HTTP/2 error code, one of `constants.NGHTTP2_*`. */
-    readonly code: number,
-    message: string,
-  ) {
+  constructor(code: number, message: string) {
     super(message);
+    this.code = code;
   }
 }
 

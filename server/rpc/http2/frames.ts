@@ -1,7 +1,7 @@
 /** HTTP/2 framing: RFC 9113, section 4. */
 import { constants } from 'node:http2';
-import { writeUint32 } from '../../lib/wire-writer.js';
-import { ConnectionError, protocolError } from './connection-error.js';
+import { writeUint32 } from '../../lib/wire-writer.ts';
+import { ConnectionError, protocolError } from './connection-error.ts';
 
 /** The bytes with which a client opens a connection. */
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');

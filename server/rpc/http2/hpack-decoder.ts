@@ -1,9 +1,9 @@
 /** Decodes HPACK, the header compression of HTTP/2: RFC 7541. */
 import { constants } from 'node:http2';
-import { ConnectionError } from './connection-error.js';
-import { isValidField, type RequestHeaders } from './header-rules.js';
-import { fieldBytes, type HeaderField, HeaderTable } from './hpack-table.js';
-import { huffmanText } from './hpack-huffman.js';
+import { ConnectionError } from './connection-error.ts';
+import { isValidField, type RequestHeaders } from './header-rules.ts';
+import { fieldBytes, type HeaderField, HeaderTable } from './hpack-table.ts';
+import { huffmanText } from './hpack-huffman.ts';
 
 export type { RequestHeaders };
 

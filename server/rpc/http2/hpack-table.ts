@@ -1,5 +1,5 @@
 /** The HPACK indexing tables: the static table (RFC 7541, appendix A) and a connection's dynamic table. */
-import { isValidField } from './header-rules.js';
+import { isValidField } from './header-rules.ts';
 
 export interface HeaderField {
   readonly name: string;

@@ -1,5 +1,5 @@
 /** Pings a silent client, and reports a client that stays silent after the ping. */
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
 
 export interface KeepaliveMs {
   /** Silence before a ping is sent. */

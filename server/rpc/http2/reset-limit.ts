@@ -3,8 +3,8 @@
  * once, while the server still does the work. A change of the initial window size is charged too, because it visits every stream.
  */
 import { constants } from 'node:http2';
-import type { Clock } from '../../lib/clock.js';
-import { ConnectionError } from './connection-error.js';
+import type { Clock } from '../../lib/clock.ts';
+import { ConnectionError } from './connection-error.ts';
 
 /** Maximum burst of stream resets per connection. It allows for a client whose calls all time out together. */
 export const RESET_BURST_MAX = 4_096;

@@ -2,7 +2,7 @@
  * Waits for a PING round trip. Frames arrive in order, so by then every frame that the client sent before its
  * acknowledgment has arrived too.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
 
 /** The longest wait for a PING acknowledgment. After that, the round trip is treated as complete. */
 const ROUND_TRIP_MS_MAX = 1_000;

@@ -4,11 +4,11 @@
  */
 import { constants } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { ReadThrottle } from '../call/read-throttle.js';
-import { isClosedByRemote } from '../call/remote-close.js';
-import { isSliceUsedUp } from '../call/time-slices.js';
-import { ConnectionError, protocolError, windowOverflowError } from './connection-error.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import type { ReadThrottle } from '../call/read-throttle.ts';
+import { isClosedByRemote } from '../call/remote-close.ts';
+import { isSliceUsedUp } from '../call/time-slices.ts';
+import { ConnectionError, protocolError, windowOverflowError } from './connection-error.ts';
 import {
   checkDependency,
   unpadPayload,
@@ -22,15 +22,15 @@ import {
   PREFACE,
   PRIORITY_BYTES,
   WINDOW_MAX,
-} from './frames.js';
-import { HEADER_PARTS_MAX, HeaderDecoder, tooManyHeaders } from './hpack-decoder.js';
-import { hasPseudoHeader, hasRequestPseudoHeaders, type RequestHeaders } from './header-rules.js';
-import { Keepalive, type KeepaliveMs } from './keepalive.js';
-import { WriteBuffer, UNREAD_BYTES_MAX } from './write-buffer.js';
-import { ResetLimit } from './reset-limit.js';
-import { RoundTrips } from './round-trips.js';
-import { readSettings, serverSettings } from './settings.js';
-import { type DataReader, INITIAL_WINDOW_BYTES, Http2Stream, type StreamTransport, windowFrame } from './stream.js';
+} from './frames.ts';
+import { HEADER_PARTS_MAX, HeaderDecoder, tooManyHeaders } from './hpack-decoder.ts';
+import { hasPseudoHeader, hasRequestPseudoHeaders, type RequestHeaders } from './header-rules.ts';
+import { Keepalive, type KeepaliveMs } from './keepalive.ts';
+import { WriteBuffer, UNREAD_BYTES_MAX } from './write-buffer.ts';
+import { ResetLimit } from './reset-limit.ts';
+import { RoundTrips } from './round-trips.ts';
+import { readSettings, serverSettings } from './settings.ts';
+import { type DataReader, INITIAL_WINDOW_BYTES, Http2Stream, type StreamTransport, windowFrame } from './stream.ts';
 
 export interface ConnectionOptions {
   readonly clock: Clock;

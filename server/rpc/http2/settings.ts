@@ -1,8 +1,8 @@
 /** Encodes and validates SETTINGS frames: RFC 9113, section 6.5. */
 import { constants } from 'node:http2';
-import { protocolError, windowOverflowError } from './connection-error.js';
-import { flag, type Frame, FRAME_BYTES_MAX, frameSizeError, frameType, WINDOW_MAX } from './frames.js';
-import { headerBytesMax } from './hpack-decoder.js';
+import { protocolError, windowOverflowError } from './connection-error.ts';
+import { flag, type Frame, FRAME_BYTES_MAX, frameSizeError, frameType, WINDOW_MAX } from './frames.ts';
+import { headerBytesMax } from './hpack-decoder.ts';
 
 const SETTING_BYTES = 6;
 /** Largest legal value of SETTINGS_MAX_FRAME_SIZE. */

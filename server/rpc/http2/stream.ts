@@ -1,8 +1,8 @@
 /** One HTTP/2 stream: a request and its response, with flow control in both directions. */
 import { constants } from 'node:http2';
-import { keepPiece } from '../../lib/pieces.js';
-import { ConnectionError } from './connection-error.js';
-import { flag, FRAME_BYTES_MAX, type Frame, frameType, WINDOW_MAX } from './frames.js';
+import { keepPiece } from '../../lib/pieces.ts';
+import { ConnectionError } from './connection-error.ts';
+import { flag, FRAME_BYTES_MAX, type Frame, frameType, WINDOW_MAX } from './frames.ts';
 
 /** Receives the incoming data and the events of a stream. */
 export interface DataReader {

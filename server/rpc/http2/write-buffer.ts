@@ -1,6 +1,6 @@
 /** Coalesces outgoing frames into one socket write per event loop iteration, or per microtask if so configured. */
 import type { Socket } from 'node:net';
-import { FRAME_HEAD_BYTES, type Frame, writeFrameHead } from './frames.js';
+import { FRAME_HEAD_BYTES, type Frame, writeFrameHead } from './frames.ts';
 
 /** Small frames are copied into shared buffers. The first buffer is small, because most flushes carry little data. */
 const FIRST_PIECE_BYTES = 1024;

@@ -10,10 +10,10 @@ import type {
   RequestOp,
   TxnRequest,
   Compare as WireCompare,
-} from '@quorate/proto/etcd/kv.js';
-import { byteStringFrom } from '../../lib/bytes.js';
-import { clampedInteger } from '../../lib/integers.js';
-import { QuorateError } from '../../lib/quorate-error.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { byteStringFrom } from '../../lib/bytes.ts';
+import { clampedInteger } from '../../lib/integers.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
 import {
   checkCompact,
   checkDeleteRange,
@@ -21,7 +21,7 @@ import {
   checkRange,
   checkTxn,
   TXN_DEPTH_MAX,
-} from '../../state/check-request.js';
+} from '../../state/check-request.ts';
 import type {
   CompactCommand,
   Compare,
@@ -33,7 +33,7 @@ import type {
   SortTarget,
   TxnCommand,
   TxnOp,
-} from '../../state/model/command.js';
+} from '../../state/model/command.ts';
 import {
   addFromWire,
   appendFromWire,
@@ -43,9 +43,9 @@ import {
   enqueueFromWire,
   putFromWire,
   releaseFromWire,
-} from '../../state/model/op-messages.js';
-import { throwIfRefused } from '../call/errors.js';
-import { FLAT, type MessageShape } from '../framing/wire-check.js';
+} from '../../state/model/op-messages.ts';
+import { throwIfRefused } from '../call/errors.ts';
+import { FLAT, type MessageShape } from '../framing/wire-check.ts';
 
 const sortOrders: readonly (SortOrder | undefined)[] = ['none', 'ascend', 'descend'];
 const sortTargets: readonly (SortTarget | undefined)[] = ['key', 'version', 'create', 'mod', 'value'];

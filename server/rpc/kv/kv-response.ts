@@ -5,12 +5,12 @@ import type {
   RangeResponse,
   ResponseOp,
   TxnResponse,
-} from '@quorate/proto/etcd/kv.js';
-import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
-import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { bytesFrom } from '../../lib/bytes.js';
-import type { DeleteRangeReply, Header, PutReply, RangeReply, TxnReply, TxnOpReply } from '../../member/member.js';
-import type { KeyValue } from '../../state/model/result.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import type { ResponseHeader } from '../../../proto/gen/etcd/header.ts';
+import type { KeyValue as WireKeyValue } from '../../../proto/gen/etcd/mvcc.ts';
+import { bytesFrom } from '../../lib/bytes.ts';
+import type { DeleteRangeReply, Header, PutReply, RangeReply, TxnReply, TxnOpReply } from '../../member/member.ts';
+import type { KeyValue } from '../../state/model/result.ts';
 
 /** The response header of a nested transaction, which is present but all zero. */
 const emptyHeader: ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };

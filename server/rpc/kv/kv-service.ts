@@ -6,12 +6,12 @@ import {
   RangeResponse,
   type TxnRequest,
   TxnResponse,
-} from '@quorate/proto/etcd/kv.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Member } from '../../member/member.js';
-import { isReadOnlyTxn } from '../../state/read-only-txn.js';
-import { deleteRangeToWire, headerOnly, putToWire, rangeToWire, txnToWire } from './kv-response.js';
-import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom, txnRequestShape } from './kv-request.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Member } from '../../member/member.ts';
+import { isReadOnlyTxn } from '../../state/read-only-txn.ts';
+import { deleteRangeToWire, headerOnly, putToWire, rangeToWire, txnToWire } from './kv-response.ts';
+import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom, txnRequestShape } from './kv-request.ts';
 import {
   estimateKvBytes,
   bytesOfOps,
@@ -20,9 +20,9 @@ import {
   encodeLargeTxn,
   needsSlices,
   needsSlicesOfWrite,
-} from './large-response.js';
-import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
-import { encodeMessage } from '../framing/codec.js';
+} from './large-response.ts';
+import type { CallContext, UnaryCalls } from '../call/unary-calls.ts';
+import { encodeMessage } from '../framing/codec.ts';
 
 export interface KvLimits {
   /** The maximum encoded size of a write request. */

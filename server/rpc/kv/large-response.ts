@@ -2,16 +2,16 @@
  * Encodes large responses in slices and yields to the event loop between them, so that a huge range does not delay
  * heartbeats. This relies on protobuf allowing fields in any order and repeated fields to be written entry by entry.
  */
-import { DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse } from '@quorate/proto/etcd/kv.js';
-import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
-import { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { DeleteRangeReply, RangeReply, TxnReply, TxnOpReply } from '../../member/member.js';
-import type { KeyValue } from '../../state/model/result.js';
-import { encodeMessage, encodeWith } from '../framing/codec.js';
-import { answerBytesMax } from '../call/request-limiter.js';
-import { nextSlice } from '../call/time-slices.js';
-import { headerToWire, keyValueToWire, opHeader, opToWire } from './kv-response.js';
+import { DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse } from '../../../proto/gen/etcd/kv.ts';
+import type { ResponseHeader } from '../../../proto/gen/etcd/header.ts';
+import { KeyValue as WireKeyValue } from '../../../proto/gen/etcd/mvcc.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { DeleteRangeReply, RangeReply, TxnReply, TxnOpReply } from '../../member/member.ts';
+import type { KeyValue } from '../../state/model/result.ts';
+import { encodeMessage, encodeWith } from '../framing/codec.ts';
+import { answerBytesMax } from '../call/request-limiter.ts';
+import { nextSlice } from '../call/time-slices.ts';
+import { headerToWire, keyValueToWire, opHeader, opToWire } from './kv-response.ts';
 
 /** The bytes encoded between two yields to the event loop. This takes about half a millisecond. */
 const sliceBytes = 256 * 1024;

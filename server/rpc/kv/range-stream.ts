@@ -4,17 +4,17 @@
  * installation. If its revision is compacted meanwhile, the stream fails with COMPACTED.
  */
 import { status } from '@grpc/grpc-js';
-import { KVDefinition, RangeRequest, RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
-import type { Member, RangeReply, RequestOptions } from '../../member/member.js';
-import type { RangeQuery } from '../../state/model/command.js';
-import { withRequest } from '../call/message-stream.js';
-import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.js';
-import type { RequestLimiter } from '../call/request-limiter.js';
-import { nextSlice } from '../call/time-slices.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { rangeFrom } from './kv-request.js';
-import { keyValueToWire, rangeToWire } from './kv-response.js';
-import { RequestMemory } from '../../lib/request-memory.js';
+import { KVDefinition, RangeRequest, RangeStreamResponse } from '../../../proto/gen/etcd/kv.ts';
+import type { Member, RangeReply, RequestOptions } from '../../member/member.ts';
+import type { RangeQuery } from '../../state/model/command.ts';
+import { withRequest } from '../call/message-stream.ts';
+import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.ts';
+import type { RequestLimiter } from '../call/request-limiter.ts';
+import { nextSlice } from '../call/time-slices.ts';
+import { decodeMessage, encodeMessage } from '../framing/codec.ts';
+import { rangeFrom } from './kv-request.ts';
+import { keyValueToWire, rangeToWire } from './kv-response.ts';
+import { RequestMemory } from '../../lib/request-memory.ts';
 
 export interface RangeStreamDeps extends StreamDeps {
   readonly member: Pick<Member, 'range' | 'rangeChunk'>;

@@ -3,17 +3,17 @@
  * are pending, which also happens when the client does not read, so the memory per stream is bounded. Responses that
  * are ready together are written together. A stream with bound leases gets one extra response per leader change.
  */
-import { renewerLabel } from '../../lib/renewer-label.js';
-import type { LeaseBinding } from '@quorate/proto/etcd/lease.js';
-import { soon } from '../../lib/soon.js';
-import type { BoundLeases } from '../../member/bound-leases.js';
-import type { LeaseKeepAliveReply, LeaseMember } from '../../member/lease-member.js';
-import type { Caller } from '../../state/model/caller.js';
-import { wireStatusOf, type WireStatus } from '../call/errors.js';
-import type { MessageStream, StreamReader } from '../call/message-stream.js';
-import { MessageBundle } from '../framing/message-bundle.js';
-import { decodeRenewal, REBIND_REQUEST, RenewalEncoder } from './renewal-codec.js';
-import type { RequestLimiter } from '../call/request-limiter.js';
+import { renewerLabel } from '../../lib/renewer-label.ts';
+import type { LeaseBinding } from '../../../proto/gen/etcd/lease.ts';
+import { soon } from '../../lib/soon.ts';
+import type { BoundLeases } from '../../member/bound-leases.ts';
+import type { LeaseKeepAliveReply, LeaseMember } from '../../member/lease-member.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { wireStatusOf, type WireStatus } from '../call/errors.ts';
+import type { MessageStream, StreamReader } from '../call/message-stream.ts';
+import { MessageBundle } from '../framing/message-bundle.ts';
+import { decodeRenewal, REBIND_REQUEST, RenewalEncoder } from './renewal-codec.ts';
+import type { RequestLimiter } from '../call/request-limiter.ts';
 
 export const renewalsPerStreamMax = 1_024;
 

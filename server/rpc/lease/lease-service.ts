@@ -1,13 +1,13 @@
 /** The gRPC service etcdserverpb.Lease. Converts requests and passes them to the member; the leader tracks expiry. */
-import { LeaseDefinition, LeaseTimeToLiveResponse } from '@quorate/proto/etcd/lease.js';
-import { bytesFrom } from '../../lib/bytes.js';
-import type { LeaseGrantReply, LeaseMember, LeaseTimeToLiveReply } from '../../member/lease-member.js';
-import { headerOnly, headerToWire } from '../kv/kv-response.js';
-import { KeepAliveStream } from './keep-alive-stream.js';
-import type { RequestLimiter } from '../call/request-limiter.js';
-import type { StreamDeps } from '../call/open-stream.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
-import { encodeWith } from '../framing/codec.js';
+import { LeaseDefinition, LeaseTimeToLiveResponse } from '../../../proto/gen/etcd/lease.ts';
+import { bytesFrom } from '../../lib/bytes.ts';
+import type { LeaseGrantReply, LeaseMember, LeaseTimeToLiveReply } from '../../member/lease-member.ts';
+import { headerOnly, headerToWire } from '../kv/kv-response.ts';
+import { KeepAliveStream } from './keep-alive-stream.ts';
+import type { RequestLimiter } from '../call/request-limiter.ts';
+import type { StreamDeps } from '../call/open-stream.ts';
+import type { UnaryCalls } from '../call/unary-calls.ts';
+import { encodeWith } from '../framing/codec.ts';
 
 /** The protobuf tag of `LeaseTimeToLiveResponse.keys`: field 5, length-delimited. */
 const KEYS_TAG = (5 << 3) | 2;

@@ -1,8 +1,8 @@
 /** Grants a lease on the client's behalf when a Lock or Election request does not name one. */
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { RequestOptions } from '../../member/member.js';
-import { callerIn } from '../../member/concurrency/key-queue.js';
-import type { LeaseMember } from '../../member/lease-member.js';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { RequestOptions } from '../../member/member.ts';
+import { callerIn } from '../../member/concurrency/key-queue.ts';
+import type { LeaseMember } from '../../member/lease-member.ts';
 
 export type OwnLeases = Pick<LeaseMember, 'grant' | 'revoke'>;
 

@@ -2,14 +2,14 @@
  * A hand-written fast codec for keepalive messages, because a client with many leases sends hundreds at once. The
  * output equals that of the generated code, which also decodes any request in an unusual encoding.
  */
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import { WireReader } from '../../lib/wire-reader.js';
-import { WireWriter } from '../../lib/wire-writer.js';
-import type { LeaseKeepAliveReply } from '../../member/lease-member.js';
-import type { Header } from '../../member/member.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { headerToWire } from '../kv/kv-response.js';
-import type { Message } from '../framing/message-bundle.js';
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../proto/gen/etcd/lease.ts';
+import { WireReader } from '../../lib/wire-reader.ts';
+import { WireWriter } from '../../lib/wire-writer.ts';
+import type { LeaseKeepAliveReply } from '../../member/lease-member.ts';
+import type { Header } from '../../member/member.ts';
+import { decodeMessage, encodeMessage } from '../framing/codec.ts';
+import { headerToWire } from '../kv/kv-response.ts';
+import type { Message } from '../framing/message-bundle.ts';
 
 /** LeaseKeepAliveRequest.ID: field 1, a varint. */
 const REQUEST_ID_TAG = 1 << 3;

@@ -5,15 +5,15 @@
  */
 import type { Socket } from 'node:net';
 import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';
-import { type Clock, systemClock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import { type Certificates, useCertificates } from '../../tls/certificates.js';
-import { handshakeProblem } from '../../tls/handshake-problems.js';
-import { addressOn } from '../call/credentials.js';
-import { HandshakeQueue } from './handshake-queue.js';
-import { rejectConnection } from './reject.js';
-import { inheritUnixName } from './unix-socket.js';
+import { type Clock, systemClock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import { type Certificates, useCertificates } from '../../tls/certificates.ts';
+import { handshakeProblem } from '../../tls/handshake-problems.ts';
+import { addressOn } from '../call/credentials.ts';
+import { HandshakeQueue } from './handshake-queue.ts';
+import { rejectConnection } from './reject.ts';
+import { inheritUnixName } from './unix-socket.ts';
 
 /** The time allowed for a connection's first bytes, and again from the start of its TLS handshake to its HTTP bytes. */
 export const arrivalMs = 10_000;

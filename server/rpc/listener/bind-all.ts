@@ -2,10 +2,10 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
-import { type EndpointUrl, endpointUrl, ipv6AddressOf, type ListenAddress, schemeOf } from '../../lib/endpoint-url.js';
-import { type Logger, silentLogger } from '../../lib/logger.js';
-import { messageOf } from '../../lib/quorate-error.js';
-import { listenOnSocket, removeStaleSocket } from './unix-socket.js';
+import { type EndpointUrl, endpointUrl, ipv6AddressOf, type ListenAddress, schemeOf } from '../../lib/endpoint-url.ts';
+import { type Logger, silentLogger } from '../../lib/logger.ts';
+import { messageOf } from '../../lib/quorate-error.ts';
+import { listenOnSocket, removeStaleSocket } from './unix-socket.ts';
 
 /**
  * The kernel lowers this to its own maximum, `net.core.somaxconn` on Linux. Beyond Node.js's default of 511, the kernel

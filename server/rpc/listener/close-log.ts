@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
 
 /** Minimum time between two warnings about the same host and error code. */
 const LOG_INTERVAL_MS = 60_000;

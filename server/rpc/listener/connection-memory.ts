@@ -3,10 +3,10 @@
  * an operator who frees space, but keeps only the newest of the connections that did not fit.
  */
 import type { Socket } from 'node:net';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { HEAP_GUARANTEED } from '../../lib/memory-budget.js';
-import type { CloseLog } from './close-log.js';
-import { isHeapReserved } from '../../lib/owners.js';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { HEAP_GUARANTEED } from '../../lib/memory-budget.ts';
+import type { CloseLog } from './close-log.ts';
+import { isHeapReserved } from '../../lib/owners.ts';
 
 /** The heap of an idle connection: its socket, its HTTP state and its timers. */
 export const CONNECTION_BYTES = 10 * 1024;

@@ -4,7 +4,7 @@
  * other. The connection limit of the port bounds the queue. See contributing/adr/0049-handshake-queue.md.
  */
 import type { Socket } from 'node:net';
-import type { Clock } from '../../lib/clock.js';
+import type { Clock } from '../../lib/clock.ts';
 
 /** The longest time between two handshakes while the port accepts a burst of connections. */
 const ACCEPT_FIRST_MS = 10;

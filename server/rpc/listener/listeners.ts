@@ -3,16 +3,16 @@
  * after its handshake, and can close them all. They do not interpret HTTP or gRPC.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { type EndpointUrl, isSecure } from '../../lib/endpoint-url.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { bindAll, type BoundAddress } from './bind-all.js';
-import { CloseLog } from './close-log.js';
-import { CONNECTION_BYTES, ConnectionMemory } from './connection-memory.js';
-import { connectionsMax, peerConnectionsMax } from './connection-limits.js';
-import { Acceptor, type AcceptorDeps } from './accept.js';
-import { nameUnixClient } from './unix-socket.js';
-import { limitFor, LocalTally, ownerLabel, withoutReserve } from '../../lib/owners.js';
+import { type EndpointUrl, isSecure } from '../../lib/endpoint-url.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { bindAll, type BoundAddress } from './bind-all.ts';
+import { CloseLog } from './close-log.ts';
+import { CONNECTION_BYTES, ConnectionMemory } from './connection-memory.ts';
+import { connectionsMax, peerConnectionsMax } from './connection-limits.ts';
+import { Acceptor, type AcceptorDeps } from './accept.ts';
+import { nameUnixClient } from './unix-socket.ts';
+import { limitFor, LocalTally, ownerLabel, withoutReserve } from '../../lib/owners.ts';
 
 /** Minimum time between two warnings about connections dropped for the same limit. */
 const dropLogIntervalMs = 10_000;

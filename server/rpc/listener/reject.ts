@@ -2,8 +2,8 @@
 import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
-import type { Clock } from '../../lib/clock.js';
-import { hasGrpcContentType } from '../framing/headers.js';
+import type { Clock } from '../../lib/clock.ts';
+import { hasGrpcContentType } from '../framing/headers.ts';
 
 /** A rejected connection stays open this long, so that the client can send a request and receive the reason. */
 const CLOSE_AFTER_MS = 2_000;

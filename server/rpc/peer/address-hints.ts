@@ -9,7 +9,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
-import { parseEndpointUrl } from '../../lib/endpoint-url.js';
+import { parseEndpointUrl } from '../../lib/endpoint-url.ts';
 
 /** A peer's URL and, for an address hint, the IP address to dial instead of resolving the URL's host name. */
 export interface PeerRoute {

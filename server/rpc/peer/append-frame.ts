@@ -1,7 +1,7 @@
 /** A hand-written fast codec for the peer frame that carries one Raft append request. */
-import { WireReader } from '../../lib/wire-reader.js';
-import { varintSize, WireWriter } from '../../lib/wire-writer.js';
-import { type AppendRequest, appendSize, readAppend, writeAppend } from '../../node/codec/append-codec.js';
+import { WireReader } from '../../lib/wire-reader.ts';
+import { varintSize, WireWriter } from '../../lib/wire-writer.ts';
+import { type AppendRequest, appendSize, readAppend, writeAppend } from '../../node/codec/append-codec.ts';
 
 const FRAME_MESSAGES_TAG = 0x12;
 const MESSAGES_MESSAGE_TAG = 0x0a;

@@ -6,16 +6,16 @@ import {
   DescribeRequest,
   type Hello,
   PeerDefinition,
-} from '@quorate/proto/quorate/internal/peer.js';
-import type { EndpointUrl } from '../../lib/endpoint-url.js';
-import { IGNORING_READER } from '../call/message-stream.js';
-import { UNLIMITED } from '../call/partial-message.js';
-import { MethodRegistry, methodPath } from '../call/registry.js';
-import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
-import { GrpcJsServer } from '../grpc-js/server.js';
-import { Listeners, type ListenersDeps } from '../listener/listeners.js';
-import { DESCRIBE_PATH, EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.js';
-import { helloIn } from './peer-frames.js';
+} from '../../../proto/gen/quorate/internal/peer.ts';
+import type { EndpointUrl } from '../../lib/endpoint-url.ts';
+import { IGNORING_READER } from '../call/message-stream.ts';
+import { UNLIMITED } from '../call/partial-message.ts';
+import { MethodRegistry, methodPath } from '../call/registry.ts';
+import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.ts';
+import { GrpcJsServer } from '../grpc-js/server.ts';
+import { Listeners, type ListenersDeps } from '../listener/listeners.ts';
+import { DESCRIBE_PATH, EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.ts';
+import { helloIn } from './peer-frames.ts';
 
 const ADMIT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.admit);
 const TIMEOUT_MS = 2_000;

@@ -3,10 +3,10 @@
  * refused. A proxy that fails in one direction, or that only resets connections, does not meet these conditions.
  */
 import { connect } from 'node:net';
-import type { Clock } from '../../lib/clock.js';
-import { parseEndpointUrl } from '../../lib/endpoint-url.js';
-import type { PeerRoute } from './address-hints.js';
-import type { PeerChannel } from './peer-frames.js';
+import type { Clock } from '../../lib/clock.ts';
+import { parseEndpointUrl } from '../../lib/endpoint-url.ts';
+import type { PeerRoute } from './address-hints.ts';
+import type { PeerChannel } from './peer-frames.ts';
 
 /** If a probe is neither refused nor closed within this time, no exit is reported. */
 const PROBE_MS = 1_000;

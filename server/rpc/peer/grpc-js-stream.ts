@@ -1,10 +1,10 @@
 /** An outgoing peer stream on grpc-js, for `--grpc-server=grpc-js`. It replaces grpc/client-stream.ts. */
 import { type Client, type ClientDuplexStream, type StatusObject, status } from '@grpc/grpc-js';
-import type { Clock } from '../../lib/clock.js';
-import { passBytes } from '../framing/codec.js';
-import type { DialHandler } from '../grpc/client-stream.js';
-import { Keepalive } from '../http2/keepalive.js';
-import { DESCRIBE_PATH, EXCHANGE_PATH, peerClient, type PeerTarget } from './peer-client.js';
+import type { Clock } from '../../lib/clock.ts';
+import { passBytes } from '../framing/codec.ts';
+import type { DialHandler } from '../grpc/client-stream.ts';
+import { Keepalive } from '../http2/keepalive.ts';
+import { DESCRIBE_PATH, EXCHANGE_PATH, peerClient, type PeerTarget } from './peer-client.ts';
 
 export interface GrpcJsPeerStreamOptions extends PeerTarget {
   readonly clock: Clock;

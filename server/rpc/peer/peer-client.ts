@@ -7,12 +7,12 @@ import {
   InterceptingCall,
   type Interceptor,
 } from '@grpc/grpc-js';
-import { PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
-import { abortableTarget } from '#common/platform/abortable-target.js';
-import { addressOf, isSecure, parseEndpointUrl } from '../../lib/endpoint-url.js';
-import type { Certificates } from '../../tls/certificates.js';
-import { methodPath } from '../call/registry.js';
-import { DialCredentials, type OnProblem } from '../grpc-js/dial-credentials.js';
+import { PeerDefinition } from '../../../proto/gen/quorate/internal/peer.ts';
+import { abortableTarget } from '../../../common/platform/abortable-target.ts';
+import { addressOf, isSecure, parseEndpointUrl } from '../../lib/endpoint-url.ts';
+import type { Certificates } from '../../tls/certificates.ts';
+import { methodPath } from '../call/registry.ts';
+import { DialCredentials, type OnProblem } from '../grpc-js/dial-credentials.ts';
 
 export const EXCHANGE_PATH = methodPath(PeerDefinition, PeerDefinition.methods.exchange);
 export const DESCRIBE_PATH = methodPath(PeerDefinition, PeerDefinition.methods.describe);

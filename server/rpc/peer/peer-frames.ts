@@ -1,13 +1,13 @@
 /** Encodes and decodes the gRPC messages (frames) between peers: the hello handshake and all later traffic. */
-import * as wire from '@quorate/proto/quorate/internal/peer.js';
-import { assertNever } from '#common/assert.js';
-import { successionOf } from '#common/cluster-lineage.js';
-import { formatFinding } from '#common/member-findings.js';
-import { FEATURE_LEVEL, floorRefusal } from '../../lib/feature-level.js';
-import { safeInteger } from '../../lib/integers.js';
-import { memberName } from '../../lib/member-name.js';
-import { messageFromWire, messageToWire } from '../../node/codec/message-codec.js';
-import { stateCheckFromWire, stateCheckToWire } from '../../node/codec/state-check-codec.js';
+import * as wire from '../../../proto/gen/quorate/internal/peer.ts';
+import { assertNever } from '../../../common/assert.ts';
+import { successionOf } from '../../../common/cluster-lineage.ts';
+import { formatFinding } from '../../../common/member-findings.ts';
+import { FEATURE_LEVEL, floorRefusal } from '../../lib/feature-level.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import { memberName } from '../../lib/member-name.ts';
+import { messageFromWire, messageToWire } from '../../node/codec/message-codec.ts';
+import { stateCheckFromWire, stateCheckToWire } from '../../node/codec/state-check-codec.ts';
 import type {
   Forward,
   ForwardRefusal,
@@ -16,10 +16,10 @@ import type {
   LeaseQuestions,
   PeerMessage,
   RefusedForward,
-} from '../../node/ports.js';
-import { encodeAppendFrame, readAppendFrame } from './append-frame.js';
-import { decodeMessage, encodeBytes, encodeMessage } from '../framing/codec.js';
-import { isErrorCode } from '../call/errors.js';
+} from '../../node/ports.ts';
+import { encodeAppendFrame, readAppendFrame } from './append-frame.ts';
+import { decodeMessage, encodeBytes, encodeMessage } from '../framing/codec.ts';
+import { isErrorCode } from '../call/errors.ts';
 
 /** Incremented when the meaning of a frame changes. Peers with different versions reject each other. */
 const PEER_PROTOCOL_VERSION = 1;

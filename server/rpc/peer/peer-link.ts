@@ -6,21 +6,21 @@
  * A link with an address hint makes two connection attempts in parallel, one through DNS and one to the hinted IP
  * address. The first to complete its handshake wins, so neither a stale DNS record nor a wrong hint causes a delay.
  */
-import type { Hello } from '@quorate/proto/quorate/internal/peer.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { floorRefusal } from '../../lib/feature-level.js';
-import { memberName } from '../../lib/member-name.js';
-import type { Logger } from '../../lib/logger.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import { soon } from '../../lib/soon.js';
-import type { PeerStats } from '../../stats/peer-stats.js';
-import type { PeerMessage } from '../../node/ports.js';
-import type { Certificates } from '../../tls/certificates.js';
-import { type DialHandler, OutgoingStream } from '../grpc/client-stream.js';
-import type { GrpcServerKind } from '../grpc/connections.js';
-import type { PeerRoute } from './address-hints.js';
-import { GrpcJsPeerStream } from './grpc-js-stream.js';
-import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
+import type { Hello } from '../../../proto/gen/quorate/internal/peer.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { floorRefusal } from '../../lib/feature-level.ts';
+import { memberName } from '../../lib/member-name.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import { soon } from '../../lib/soon.ts';
+import type { PeerStats } from '../../stats/peer-stats.ts';
+import type { PeerMessage } from '../../node/ports.ts';
+import type { Certificates } from '../../tls/certificates.ts';
+import { type DialHandler, OutgoingStream } from '../grpc/client-stream.ts';
+import type { GrpcServerKind } from '../grpc/connections.ts';
+import type { PeerRoute } from './address-hints.ts';
+import { GrpcJsPeerStream } from './grpc-js-stream.ts';
+import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.ts';
 import {
   encodeFrames,
   helloFrame,
@@ -29,7 +29,7 @@ import {
   type PeerIdentity,
   type PeerChannel,
   estimateMessageBytes,
-} from './peer-frames.js';
+} from './peer-frames.ts';
 
 const LINK_LIMITS = {
   queueItemsMax: 8_192,

@@ -7,14 +7,14 @@ import {
   InspectReply,
   InspectRequest,
   PeerDefinition,
-} from '@quorate/proto/quorate/internal/peer.js';
-import { messageOf } from '../../lib/quorate-error.js';
-import { type MethodRegistry, methodPath } from '../call/registry.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import type { PeerRoute } from './address-hints.js';
-import { callPeer } from './describe.js';
-import type { PeerTarget } from './peer-client.js';
-import { hello, type PeerIdentity } from './peer-frames.js';
+} from '../../../proto/gen/quorate/internal/peer.ts';
+import { messageOf } from '../../lib/quorate-error.ts';
+import { type MethodRegistry, methodPath } from '../call/registry.ts';
+import { decodeMessage, encodeMessage } from '../framing/codec.ts';
+import type { PeerRoute } from './address-hints.ts';
+import { callPeer } from './describe.ts';
+import type { PeerTarget } from './peer-client.ts';
+import { hello, type PeerIdentity } from './peer-frames.ts';
 
 const INSPECT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.inspect);
 const DELEGATE_PATH = methodPath(PeerDefinition, PeerDefinition.methods.delegate);

@@ -6,21 +6,21 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { type Client, type ClientWritableStream, status } from '@grpc/grpc-js';
-import { type Hello, PeerDefinition, SnapshotChunk, SnapshotReply } from '@quorate/proto/quorate/internal/peer.js';
-import { type EndpointUrl, parseEndpointUrl } from '../../lib/endpoint-url.js';
-import type { Clock } from '../../lib/clock.js';
-import { safeInteger } from '../../lib/integers.js';
-import type { Logger } from '../../lib/logger.js';
-import { LogThrottle } from '../../lib/log-throttle.js';
-import { PeerStatsTable } from '../../stats/peer-stats.js';
-import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.js';
-import type { Certificates } from '../../tls/certificates.js';
-import { createGrpcServer, type GrpcServer, type GrpcServerKind } from '../grpc/connections.js';
-import { UNLIMITED } from '../call/partial-message.js';
-import { MethodRegistry, methodPath } from '../call/registry.js';
-import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
-import { IncomingMessages } from '../call/incoming-messages.js';
-import type { MessageStream, StreamReader } from '../call/message-stream.js';
+import { type Hello, PeerDefinition, SnapshotChunk, SnapshotReply } from '../../../proto/gen/quorate/internal/peer.ts';
+import { type EndpointUrl, parseEndpointUrl } from '../../lib/endpoint-url.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { LogThrottle } from '../../lib/log-throttle.ts';
+import { PeerStatsTable } from '../../stats/peer-stats.ts';
+import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.ts';
+import type { Certificates } from '../../tls/certificates.ts';
+import { createGrpcServer, type GrpcServer, type GrpcServerKind } from '../grpc/connections.ts';
+import { UNLIMITED } from '../call/partial-message.ts';
+import { MethodRegistry, methodPath } from '../call/registry.ts';
+import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.ts';
+import { IncomingMessages } from '../call/incoming-messages.ts';
+import type { MessageStream, StreamReader } from '../call/message-stream.ts';
 import {
   hello,
   helloFrame,
@@ -32,15 +32,15 @@ import {
   type PeerChannel,
   REMOVED,
   removalMessage,
-} from './peer-frames.js';
-import { Listeners } from '../listener/listeners.js';
-import { type AddressHints, hintedRoute, memoryHints, type PeerRoute, sourceIpOf } from './address-hints.js';
-import { serveAdmission, serveDescription } from './describe.js';
-import { ExitDetector } from './exit-detector.js';
-import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.js';
-import { PeerLink } from './peer-link.js';
-import { PeerReports } from './peer-reports.js';
-import { serveState, type StateSource } from './state-fetch.js';
+} from './peer-frames.ts';
+import { Listeners } from '../listener/listeners.ts';
+import { type AddressHints, hintedRoute, memoryHints, type PeerRoute, sourceIpOf } from './address-hints.ts';
+import { serveAdmission, serveDescription } from './describe.ts';
+import { ExitDetector } from './exit-detector.ts';
+import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.ts';
+import { PeerLink } from './peer-link.ts';
+import { PeerReports } from './peer-reports.ts';
+import { serveState, type StateSource } from './state-fetch.ts';
 
 const SNAPSHOT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.installSnapshot);
 const CHANNELS: readonly PeerChannel[] = ['control', 'bulk'];

@@ -1,12 +1,17 @@
 /** The FetchState RPC: a member whose state hash diverged downloads the leader's state before it rejoins Raft. */
 import { status } from '@grpc/grpc-js';
-import { FetchStateRequest, type Hello, PeerDefinition, SnapshotChunk } from '@quorate/proto/quorate/internal/peer.js';
-import type { Clock } from '../../lib/clock.js';
-import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
-import { withRequest } from '../call/message-stream.js';
-import { ResponseWriter } from '../call/open-stream.js';
-import { type MethodRegistry, methodPath } from '../call/registry.js';
-import { peerClient, type PeerTarget } from './peer-client.js';
+import {
+  FetchStateRequest,
+  type Hello,
+  PeerDefinition,
+  SnapshotChunk,
+} from '../../../proto/gen/quorate/internal/peer.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.ts';
+import { withRequest } from '../call/message-stream.ts';
+import { ResponseWriter } from '../call/open-stream.ts';
+import { type MethodRegistry, methodPath } from '../call/registry.ts';
+import { peerClient, type PeerTarget } from './peer-client.ts';
 
 const FETCH_PATH = methodPath(PeerDefinition, PeerDefinition.methods.fetchState);
 /** Either side aborts the transfer if it makes no progress for this long. */

@@ -1,17 +1,17 @@
 /** Reserves heap for the requests of a client frame before it decodes them. */
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
-import { Request } from '@quorate/proto/quorate/v1/session.js';
-import { decodedBytes } from '../../lib/decoded-bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { RequestMemory } from '../../lib/request-memory.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
+import { Request } from '../../../proto/gen/quorate/v1/session.ts';
+import { decodedBytes } from '../../lib/decoded-bytes.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { RequestMemory } from '../../lib/request-memory.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
 import {
   clientFrameShape,
   type DecodedClientFrame,
   readClientFrame,
   requestShape,
   type SizedRequest,
-} from './session-frames.js';
+} from './session-frames.ts';
 
 /** The heap of a session request in progress, without its decoded content. */
 const REQUEST_BYTES = 1_536;

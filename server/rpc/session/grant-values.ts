@@ -1,11 +1,11 @@
 /** Adds the values of keys to a reply or notice that reports a grant. */
-import { RangeResponse } from '@quorate/proto/etcd/kv.js';
-import type { GrantMember, GrantRead } from '../../member/grant-member.js';
-import type { Caller } from '../../state/model/caller.js';
-import { encodeMessage } from '../framing/codec.js';
-import { rangeToWire } from '../kv/kv-response.js';
-import { estimateKvBytes } from '../kv/large-response.js';
-import { type Content, listing, PLAIN_BYTES, small, type SmallReply } from './reply-content.js';
+import { RangeResponse } from '../../../proto/gen/etcd/kv.ts';
+import type { GrantMember, GrantRead } from '../../member/grant-member.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { encodeMessage } from '../framing/codec.ts';
+import { rangeToWire } from '../kv/kv-response.ts';
+import { estimateKvBytes } from '../kv/large-response.ts';
+import { type Content, listing, PLAIN_BYTES, small, type SmallReply } from './reply-content.ts';
 
 /**
  * The keys are read only when the reply is written. So no value waits in memory for a slow client, and the reads for

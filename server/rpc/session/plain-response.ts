@@ -2,10 +2,10 @@
  * A hand-written fast encoder for the most frequent session replies: puts without a previous value, and ranges. Its
  * output must equal that of the generated code, which encodes all other replies.
  */
-import { ResponseHeader } from '@quorate/proto/etcd/header.js';
-import { bytesFieldSize, varintFieldSize, varintSize, type WireWriter } from '../../lib/wire-writer.js';
-import type { Header, RangeReply } from '../../member/member.js';
-import type { KeyValue } from '../../state/model/result.js';
+import { ResponseHeader } from '../../../proto/gen/etcd/header.ts';
+import { bytesFieldSize, varintFieldSize, varintSize, type WireWriter } from '../../lib/wire-writer.ts';
+import type { Header, RangeReply } from '../../member/member.ts';
+import type { KeyValue } from '../../state/model/result.ts';
 
 export type PlainResponse =
   | { readonly kind: 'put'; readonly header: Header }

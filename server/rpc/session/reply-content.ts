@@ -1,11 +1,11 @@
 /** Converts the member's results to session replies. Large results are encoded later, when the client can take them. */
-import type { Reply } from '@quorate/proto/quorate/v1/session.js';
-import type { AwaitRequest, GrantRead } from '../../member/grant-member.js';
-import type { LeaseTimeToLiveReply } from '../../member/lease-member.js';
-import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.js';
-import type { WriteReply } from '../../member/session-member.js';
-import { acquireToWire } from '../coordination/grant-response.js';
-import { deleteRangeToWire, headerOnly, headerToWire, putToWire, rangeToWire, txnToWire } from '../kv/kv-response.js';
+import type { Reply } from '../../../proto/gen/quorate/v1/session.ts';
+import type { AwaitRequest, GrantRead } from '../../member/grant-member.ts';
+import type { LeaseTimeToLiveReply } from '../../member/lease-member.ts';
+import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.ts';
+import type { WriteReply } from '../../member/session-member.ts';
+import { acquireToWire } from '../coordination/grant-response.ts';
+import { deleteRangeToWire, headerOnly, headerToWire, putToWire, rangeToWire, txnToWire } from '../kv/kv-response.ts';
 import {
   estimateKvBytes,
   bytesOfOps,
@@ -14,10 +14,10 @@ import {
   encodeLargeTxn,
   needsSlices,
   type Reader,
-} from '../kv/large-response.js';
-import { encodeTimeToLive, leaseGrantToWire, timeToLiveToWire } from '../lease/lease-service.js';
-import { isPlainRange, type PlainResponse } from './plain-response.js';
-import { responseField } from './session-frames.js';
+} from '../kv/large-response.ts';
+import { encodeTimeToLive, leaseGrantToWire, timeToLiveToWire } from '../lease/lease-service.ts';
+import { isPlainRange, type PlainResponse } from './plain-response.ts';
+import { responseField } from './session-frames.ts';
 
 export type SmallReply = NonNullable<Reply['reply']>;
 export type Subscription = AwaitRequest & GrantRead;

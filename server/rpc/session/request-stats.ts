@@ -1,6 +1,6 @@
 /** Collects the metrics of session requests, by kind of request. */
-import type { Request } from '@quorate/proto/quorate/v1/session.js';
-import type { MethodStats, CallStats } from '../../stats/call-stats.js';
+import type { Request } from '../../../proto/gen/quorate/v1/session.ts';
+import type { MethodStats, CallStats } from '../../stats/call-stats.ts';
 
 type RequestCase = NonNullable<Request['request']>['$case'];
 

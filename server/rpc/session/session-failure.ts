@@ -1,6 +1,6 @@
-import { type Failure, Outcome } from '@quorate/proto/quorate/v1/session.js';
-import type { QuorateError } from '../../lib/quorate-error.js';
-import { displayDetail, wireErrors } from '../call/errors.js';
+import { type Failure, Outcome } from '../../../proto/gen/quorate/v1/session.ts';
+import type { QuorateError } from '../../lib/quorate-error.ts';
+import { displayDetail, wireErrors } from '../call/errors.ts';
 
 /**
  * Converts an error to the Failure message of a session request. Its outcome describes one transmission only: the client

@@ -3,14 +3,14 @@
  * returns the size of each request, because the request size limit applies to each one.
  */
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
-import { Open, Reply, Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
-import { messageOf, QuorateError } from '../../lib/quorate-error.js';
-import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
-import type { ClockReading } from '../../member/session-member.js';
-import { encodeBytes, encodeMessage, MalformedMessage } from '../framing/codec.js';
-import { txnRequestShape } from '../kv/kv-request.js';
-import { type PlainResponse, plainReplySize, writePlainReply } from './plain-response.js';
-import { FLAT, type MessageShape, wireFault } from '../framing/wire-check.js';
+import { Open, Reply, Request, ServerFrame } from '../../../proto/gen/quorate/v1/session.ts';
+import { messageOf, QuorateError } from '../../lib/quorate-error.ts';
+import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.ts';
+import type { ClockReading } from '../../member/session-member.ts';
+import { encodeBytes, encodeMessage, MalformedMessage } from '../framing/codec.ts';
+import { txnRequestShape } from '../kv/kv-request.ts';
+import { type PlainResponse, plainReplySize, writePlainReply } from './plain-response.ts';
+import { FLAT, type MessageShape, wireFault } from '../framing/wire-check.ts';
 
 export interface SizedRequest {
   readonly request: Request;

@@ -1,13 +1,13 @@
 /** The subscriptions of one session stream to events of lock requests. Each ends with exactly one notice. */
-import { GrantEvent } from '@quorate/proto/quorate/v1/coordination.js';
-import type { HeapAccount } from '../../lib/heap-account.js';
-import { SHARE_WITH_ROOM, shareOf } from '../../lib/memory-budget.js';
-import type { GrantMember, NoticeReply } from '../../member/grant-member.js';
-import type { Caller } from '../../state/model/caller.js';
-import { awaitToWire } from '../coordination/grant-response.js';
-import { withGrantValues } from './grant-values.js';
-import type { Subscription } from './reply-content.js';
-import type { SessionReplies } from './session-replies.js';
+import { GrantEvent } from '../../../proto/gen/quorate/v1/coordination.ts';
+import type { HeapAccount } from '../../lib/heap-account.ts';
+import { SHARE_WITH_ROOM, shareOf } from '../../lib/memory-budget.ts';
+import type { GrantMember, NoticeReply } from '../../member/grant-member.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { awaitToWire } from '../coordination/grant-response.ts';
+import { withGrantValues } from './grant-values.ts';
+import type { Subscription } from './reply-content.ts';
+import type { SessionReplies } from './session-replies.ts';
 
 /** The most subscriptions and unsent notices of one stream. Further waits use long polls. */
 const SUBSCRIPTIONS_MAX = 131_072;

@@ -3,8 +3,8 @@
  * ways. The gRPC service uses it (session-service.ts), and so can an embedding program or a simulator.
  */
 
-import type { Origin } from '../../stats/call-stats.js';
-import type { Caller } from '../../state/model/caller.js';
+import type { Origin } from '../../stats/call-stats.ts';
+import type { Caller } from '../../state/model/caller.ts';
 
 /** The transport's side of one client's session stream. The member calls it to send messages to the client. */
 export interface SessionSink {

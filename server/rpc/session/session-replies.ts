@@ -2,14 +2,14 @@
  * The reply queue of one session stream. Small replies that are ready together share a message. Large replies are
  * encoded incrementally, one at a time, and small ones may overtake them. Encoding waits under backpressure.
  */
-import type { Clock } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import { soon } from '../../lib/soon.js';
-import type { ClockReading } from '../../member/session-member.js';
-import { countedBytesMin, type RequestLimiter } from '../call/request-limiter.js';
-import type { Content } from './reply-content.js';
-import { type FramedReply, largeReplyFrame, repliesFrame } from './session-frames.js';
-import type { SessionSink } from './session-port.js';
+import type { Clock } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import { soon } from '../../lib/soon.ts';
+import type { ClockReading } from '../../member/session-member.ts';
+import { countedBytesMin, type RequestLimiter } from '../call/request-limiter.ts';
+import type { Content } from './reply-content.ts';
+import { type FramedReply, largeReplyFrame, repliesFrame } from './session-frames.ts';
+import type { SessionSink } from './session-port.ts';
 
 /** A batch of replies is sent once it reaches this many bytes. Its last reply may take it over the limit. */
 const frameBytesTarget = 64 * 1024;

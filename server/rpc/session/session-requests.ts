@@ -1,24 +1,24 @@
 /** Executes individual session requests: validates and converts each one, calls the member, and converts the result. */
-import { RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { type GrantAwaitRequest, GrantAwaitResponse } from '@quorate/proto/quorate/v1/coordination.js';
-import type { Read, Request } from '@quorate/proto/quorate/v1/session.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { clampedInteger } from '../../lib/integers.js';
-import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
-import type { AcquireReply, GrantMember } from '../../member/grant-member.js';
-import type { LeaseMember } from '../../member/lease-member.js';
-import { type Consistency, LINEARIZABLE, type Member, type RequestOptions, SERIALIZABLE } from '../../member/member.js';
+import { RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import { type GrantAwaitRequest, GrantAwaitResponse } from '../../../proto/gen/quorate/v1/coordination.ts';
+import type { Read, Request } from '../../../proto/gen/quorate/v1/session.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { clampedInteger } from '../../lib/integers.ts';
+import { type ErrorCode, QuorateError } from '../../lib/quorate-error.ts';
+import type { AcquireReply, GrantMember } from '../../member/grant-member.ts';
+import type { LeaseMember } from '../../member/lease-member.ts';
+import { type Consistency, LINEARIZABLE, type Member, type RequestOptions, SERIALIZABLE } from '../../member/member.ts';
 import {
   type PendingWrite,
   type SessionMember,
   type SessionWrite,
   SETTLED_WHEN_CLOSED,
   type WriteReply,
-} from '../../member/session-member.js';
-import { NOBODY } from '../../state/model/caller.js';
-import type { GrantAcquireCommand, Stamp } from '../../state/model/command.js';
-import { isReadOnlyTxn } from '../../state/read-only-txn.js';
-import { acquireToWire, awaitToWire } from '../coordination/grant-response.js';
+} from '../../member/session-member.ts';
+import { NOBODY } from '../../state/model/caller.ts';
+import type { GrantAcquireCommand, Stamp } from '../../state/model/command.ts';
+import { isReadOnlyTxn } from '../../state/read-only-txn.ts';
+import { acquireToWire, awaitToWire } from '../coordination/grant-response.ts';
 import {
   acquireFrom,
   extendFrom,
@@ -27,13 +27,13 @@ import {
   proclaimFrom,
   readKeysFrom,
   releaseFrom,
-} from '../coordination/grant-request.js';
-import { headerToWire } from '../kv/kv-response.js';
-import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
-import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import { withGrantValues } from './grant-values.js';
-import { type Content, rangeContent, small, timeToLiveContent, txnContent, writeContent } from './reply-content.js';
-import type { SizedRequest } from './session-frames.js';
+} from '../coordination/grant-request.ts';
+import { headerToWire } from '../kv/kv-response.ts';
+import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.ts';
+import { assertFits, type KvLimits } from '../kv/kv-service.ts';
+import { withGrantValues } from './grant-values.ts';
+import { type Content, rangeContent, small, timeToLiveContent, txnContent, writeContent } from './reply-content.ts';
+import type { SizedRequest } from './session-frames.ts';
 
 export interface SessionRequestsDeps {
   readonly member: Pick<Member, 'txn'>;

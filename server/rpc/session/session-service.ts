@@ -1,17 +1,17 @@
 /** The gRPC service quorate.v1.Session. It passes each stream's messages undecoded to and from a SessionExchange. */
-import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { AuthMember } from '../../member/auth/auth-member.js';
-import { type Caller, NOBODY } from '../../state/model/caller.js';
-import type { Origin } from '../../stats/call-stats.js';
-import { HERE } from '../call/credentials.js';
-import { wireStatusOf } from '../call/errors.js';
-import { IGNORING_READER } from '../call/message-stream.js';
-import type { StreamCalls } from '../call/registry.js';
-import { requestStats } from './request-stats.js';
-import { Exchange, type ExchangeDeps } from './session-exchange.js';
-import type { SessionExchange, SessionSink, SessionSource } from './session-port.js';
-import { SessionRequests, type SessionRequestsDeps } from './session-requests.js';
+import { SessionDefinition } from '../../../proto/gen/quorate/v1/session.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { AuthMember } from '../../member/auth/auth-member.ts';
+import { type Caller, NOBODY } from '../../state/model/caller.ts';
+import type { Origin } from '../../stats/call-stats.ts';
+import { HERE } from '../call/credentials.ts';
+import { wireStatusOf } from '../call/errors.ts';
+import { IGNORING_READER } from '../call/message-stream.ts';
+import type { StreamCalls } from '../call/registry.ts';
+import { requestStats } from './request-stats.ts';
+import { Exchange, type ExchangeDeps } from './session-exchange.ts';
+import type { SessionExchange, SessionSink, SessionSource } from './session-port.ts';
+import { SessionRequests, type SessionRequestsDeps } from './session-requests.ts';
 
 /** Creates the Exchange of each client's session stream. All share the request limits and metrics. */
 export class MemberSessions implements SessionSource {

@@ -2,8 +2,8 @@
  * Limits the memory outside the heap that large watch responses take on all streams, from their encoding until their
  * clients have read them. While a stream waits for that memory, the streams whose clients do not read are reset.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
-import { STALL_CHECK_MS, STALLED_MS_MAX } from '../../member/member.js';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { STALL_CHECK_MS, STALLED_MS_MAX } from '../../member/member.ts';
 
 /** A watch stream that uses a ResponsePool. */
 export interface PoolUser {

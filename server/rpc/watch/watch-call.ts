@@ -2,14 +2,14 @@
  * Serves one Watch stream with bounded memory. While the client does not read, events and responses stay queued in the
  * member, and once too many are queued, no further requests are read.
  */
-import { type WatchCreateRequest, WatchCreateRequest_FilterType, WatchRequest } from '@quorate/proto/etcd/watch.js';
-import { byteStringFrom } from '../../lib/bytes.js';
-import { clampedInteger } from '../../lib/integers.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { QuorateError } from '../../lib/quorate-error.js';
-import type { Random } from '../../lib/random.js';
-import type { AuthMember } from '../../member/auth/auth-member.js';
-import type { CallStats } from '../../stats/call-stats.js';
+import { type WatchCreateRequest, WatchCreateRequest_FilterType, WatchRequest } from '../../../proto/gen/etcd/watch.ts';
+import { byteStringFrom } from '../../lib/bytes.ts';
+import { clampedInteger } from '../../lib/integers.ts';
+import type { Clock, Timer } from '../../lib/clock.ts';
+import { QuorateError } from '../../lib/quorate-error.ts';
+import type { Random } from '../../lib/random.ts';
+import type { AuthMember } from '../../member/auth/auth-member.ts';
+import type { CallStats } from '../../stats/call-stats.ts';
 import {
   eventSize,
   type LargeKind,
@@ -19,15 +19,15 @@ import {
   type WatchSource,
   type WatchSpec,
   type WatchStream,
-} from '../../member/member.js';
-import type { Caller } from '../../state/model/caller.js';
-import { decodeMessage } from '../framing/codec.js';
-import { wireStatusOf } from '../call/errors.js';
-import type { MessageStream, StreamReader } from '../call/message-stream.js';
-import { type Message, MessageBundle } from '../framing/message-bundle.js';
-import type { LargeResponses, PoolUser } from './large-responses.js';
-import { eventBytes, type WatchEncoder } from './watch-response.js';
-import { FLAT, type MessageShape } from '../framing/wire-check.js';
+} from '../../member/member.ts';
+import type { Caller } from '../../state/model/caller.ts';
+import { decodeMessage } from '../framing/codec.ts';
+import { wireStatusOf } from '../call/errors.ts';
+import type { MessageStream, StreamReader } from '../call/message-stream.ts';
+import { type Message, MessageBundle } from '../framing/message-bundle.ts';
+import type { LargeResponses, PoolUser } from './large-responses.ts';
+import { eventBytes, type WatchEncoder } from './watch-response.ts';
+import { FLAT, type MessageShape } from '../framing/wire-check.ts';
 
 export interface WatchCallDeps {
   readonly source: WatchSource;

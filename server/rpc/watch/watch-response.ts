@@ -4,15 +4,15 @@
  * the watch ID and the events.
  */
 import { status } from '@grpc/grpc-js';
-import { Event as WireEvent, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import { WatchResponse } from '@quorate/proto/etcd/watch.js';
-import { isWatchFault } from '../../member/member.js';
-import type { Header, WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../../member/member.js';
-import type { DeleteCause, Event } from '../../state/model/result.js';
-import { encodeWith } from '../framing/codec.js';
-import { wireErrors } from '../call/errors.js';
-import { headerToWire, keyValueToWire } from '../kv/kv-response.js';
-import type { Message } from '../framing/message-bundle.js';
+import { Event as WireEvent, Event_DeleteCause, Event_EventType } from '../../../proto/gen/etcd/mvcc.ts';
+import { WatchResponse } from '../../../proto/gen/etcd/watch.ts';
+import { isWatchFault } from '../../member/member.ts';
+import type { Header, WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../../member/member.ts';
+import type { DeleteCause, Event } from '../../state/model/result.ts';
+import { encodeWith } from '../framing/codec.ts';
+import { wireErrors } from '../call/errors.ts';
+import { headerToWire, keyValueToWire } from '../kv/kv-response.ts';
+import type { Message } from '../framing/message-bundle.ts';
 
 /** The `cancel_reason` for each rejected watch request. Clients match some of these texts exactly. */
 const refusalTexts: Readonly<Record<WatchFault, string>> = {

@@ -1,10 +1,10 @@
 /** The gRPC service etcdserverpb.Watch. Watchers are served from this member's local state. */
-import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
-import type { StreamCalls } from '../call/registry.js';
-import type { StreamGuard } from '../call/stream-guard.js';
-import { LargeResponses } from './large-responses.js';
-import { WatchEncoder } from './watch-response.js';
-import { WatchCall, type WatchCallDeps } from './watch-call.js';
+import { WatchDefinition } from '../../../proto/gen/etcd/watch.ts';
+import type { StreamCalls } from '../call/registry.ts';
+import type { StreamGuard } from '../call/stream-guard.ts';
+import { LargeResponses } from './large-responses.ts';
+import { WatchEncoder } from './watch-response.ts';
+import { WatchCall, type WatchCallDeps } from './watch-call.ts';
 
 export interface WatchServiceOptions extends Omit<WatchCallDeps, 'caller' | 'encoder' | 'large' | 'over'> {
   readonly streams: StreamCalls;

@@ -2,13 +2,13 @@
  * Users, roles and permissions, changed by etcd's rules. authorize.ts decides who may request a change. Only apply may
  * modify the table.
  */
-import { compareByteStrings } from '../../lib/bytes.js';
-import { roleBytes, userBytes } from '../heap-bytes.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import { FROM_KEY_ON } from '../model/key-range.js';
-import type { AuthChange } from '../model/command.js';
-import { NAME_LENGTH_MAX, PERMISSION_KEY_BYTES_MAX, PERMISSIONS_PER_ROLE_MAX } from './auth-limits.js';
-import { ROLES_MAX, ROLES_PER_USER_MAX, USERS_MAX } from './auth-limits.js';
+import { compareByteStrings } from '../../lib/bytes.ts';
+import { roleBytes, userBytes } from '../heap-bytes.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import { FROM_KEY_ON } from '../model/key-range.ts';
+import type { AuthChange } from '../model/command.ts';
+import { NAME_LENGTH_MAX, PERMISSION_KEY_BYTES_MAX, PERMISSIONS_PER_ROLE_MAX } from './auth-limits.ts';
+import { ROLES_MAX, ROLES_PER_USER_MAX, USERS_MAX } from './auth-limits.ts';
 import {
   type AuthSettings,
   type AuthWrite,
@@ -16,9 +16,9 @@ import {
   ROOT,
   type RoleRecord,
   type UserRecord,
-} from '../model/auth-records.js';
-import { type Caller, LAST_RESERVED } from '../model/caller.js';
-import { KeyRights } from './key-rights.js';
+} from '../model/auth-records.ts';
+import { type Caller, LAST_RESERVED } from '../model/caller.ts';
+import { KeyRights } from './key-rights.ts';
 
 /** The read-only part of the table, for code outside apply. */
 export type AuthView = Pick<

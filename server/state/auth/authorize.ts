@@ -3,17 +3,17 @@
  * permissions and the keys of a lease can change in between. Both branches of a transaction are checked, because even
  * the branch not taken reveals information.
  */
-import type { ByteString } from '../../lib/bytes.js';
-import type { Command, Compare, PlainOp, RangeQuery, TxnOp } from '../model/command.js';
-import { commandFacts } from '../model/command-kinds.js';
-import type { GrantTable } from '../grant/grant-table.js';
-import type { LeaseTable } from '../lease/lease-table.js';
-import { type KeyRange, singleKeyRange, lockKeysOf } from '../model/key-range.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.js';
-import type { AuthTable } from './auth-table.js';
-import { type Caller, MEMBER, NOBODY } from '../model/caller.js';
-import type { KeyRights } from './key-rights.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Command, Compare, PlainOp, RangeQuery, TxnOp } from '../model/command.ts';
+import { commandFacts } from '../model/command-kinds.ts';
+import type { GrantTable } from '../grant/grant-table.ts';
+import type { LeaseTable } from '../lease/lease-table.ts';
+import { type KeyRange, singleKeyRange, lockKeysOf } from '../model/key-range.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.ts';
+import type { AuthTable } from './auth-table.ts';
+import { type Caller, MEMBER, NOBODY } from '../model/caller.ts';
+import type { KeyRights } from './key-rights.ts';
 
 /** An operation that needs authorization. */
 export type Action =

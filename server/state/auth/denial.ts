@@ -2,19 +2,19 @@
  * Builds the detail of a PERMISSION_DENIED error, naming the missing permission. Only the member that received the
  * request adds it: error texts from apply are replicated in stored replies, so they must not differ between releases.
  */
-import { formatId } from '#common/format.js';
-import { type ByteString, bytesFrom } from '../../lib/bytes.js';
-import type { GrantView } from '../grant/grant-table.js';
-import type { LeaseView } from '../lease/lease-table.js';
-import type { TxnOp } from '../model/command.js';
-import { FROM_KEY_ON, isSingleKey, type KeyRange, lockKeysOf, singleKeyRange } from '../model/key-range.js';
-import type { Refusal } from '../model/refusal.js';
-import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.js';
-import type { AuthView } from './auth-table.js';
-import type { Action } from './authorize.js';
-import type { Caller } from '../model/caller.js';
-import { operationsOf } from './entry-rules.js';
-import type { KeyRights } from './key-rights.js';
+import { formatId } from '../../../common/format.ts';
+import { type ByteString, bytesFrom } from '../../lib/bytes.ts';
+import type { GrantView } from '../grant/grant-table.ts';
+import type { LeaseView } from '../lease/lease-table.ts';
+import type { TxnOp } from '../model/command.ts';
+import { FROM_KEY_ON, isSingleKey, type KeyRange, lockKeysOf, singleKeyRange } from '../model/key-range.ts';
+import type { Refusal } from '../model/refusal.ts';
+import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.ts';
+import type { AuthView } from './auth-table.ts';
+import type { Action } from './authorize.ts';
+import type { Caller } from '../model/caller.ts';
+import { operationsOf } from './entry-rules.ts';
+import type { KeyRights } from './key-rights.ts';
 
 interface Need {
   readonly right: 'read' | 'write';

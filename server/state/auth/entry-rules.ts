@@ -2,16 +2,16 @@
  * Permission rules that only the member that receives a request checks, in addition to authorize.ts. Apply must not use them:
  * stored logs were applied without them, and must replay identically (adr/0020).
  */
-import type { TxnOp } from '../model/command.js';
-import type { GrantTable } from '../grant/grant-table.js';
-import type { LeaseView } from '../lease/lease-table.js';
-import { type KeyRange, singleKeyRange, lockKeysOf } from '../model/key-range.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.js';
-import type { AuthView } from './auth-table.js';
-import type { Action } from './authorize.js';
-import type { Caller } from '../model/caller.js';
-import type { KeyRights } from './key-rights.js';
+import type { TxnOp } from '../model/command.ts';
+import type { GrantTable } from '../grant/grant-table.ts';
+import type { LeaseView } from '../lease/lease-table.ts';
+import { type KeyRange, singleKeyRange, lockKeysOf } from '../model/key-range.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.ts';
+import type { AuthView } from './auth-table.ts';
+import type { Action } from './authorize.ts';
+import type { Caller } from '../model/caller.ts';
+import type { KeyRights } from './key-rights.ts';
 
 interface EntryState {
   readonly auth: AuthView;

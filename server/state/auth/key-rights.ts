@@ -2,10 +2,10 @@
  * The keys that a user may read and write. The permissions of all its roles are merged, so one request may span
  * adjacent ranges of two roles. Instances are immutable.
  */
-import { countLeading } from '../../lib/binary-search.js';
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import { FROM_KEY_ON, type KeyRange } from '../model/key-range.js';
-import type { Permission, Right } from '../model/auth-records.js';
+import { countLeading } from '../../lib/binary-search.ts';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
+import { FROM_KEY_ON, type KeyRange } from '../model/key-range.ts';
+import type { Permission, Right } from '../model/auth-records.ts';
 
 /** The keys in [from, to). An undefined `to` means no upper bound. */
 interface Interval {

@@ -1,9 +1,9 @@
 /** Stateless validation of lock acquire requests. A member runs it before proposing, and apply runs it again. */
-import { DURATION_MS_MAX } from '#common/lock-duration.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { GrantExtendCommand, GrantReleaseOwnedCommand } from '../model/command.js';
-import type { AcquireRequest, NewRequest } from '../model/grant-entry.js';
+import { DURATION_MS_MAX } from '../../../common/lock-duration.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { GrantExtendCommand, GrantReleaseOwnedCommand } from '../model/command.ts';
+import type { AcquireRequest, NewRequest } from '../model/grant-entry.ts';
 import {
   ATTEMPT_LENGTH_MAX,
   GRANT_CAPACITY_MAX,
@@ -14,7 +14,7 @@ import {
   NAMES_PER_ENTRY_MAX,
   OWNER_LENGTH_MAX,
   TOKENS_PER_GRANT_MAX,
-} from './grant-limits.js';
+} from './grant-limits.ts';
 
 export function checkAcquire(request: NewRequest): Refusal | undefined {
   return (

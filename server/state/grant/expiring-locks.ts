@@ -1,6 +1,6 @@
 /** Indexes the holders and waiters that have a duration, so that the lock table finds the due ones without a scan. */
-import { Heap } from '../../lib/heap.js';
-import { DELAY_STARTING, type ExpiringEntry } from '../model/grant-entry.js';
+import { Heap } from '../../lib/heap.ts';
+import { DELAY_STARTING, type ExpiringEntry } from '../model/grant-entry.ts';
 
 /** The heap is rebuilt when it has this many times more items than there are running durations. */
 const STALE_FACTOR = 2;

@@ -4,9 +4,9 @@
  * Invariants: the holders are either one exclusive entry, or shared entries whose weights fit the capacity. Waiters are
  * granted strictly in queue order.
  */
-import { assert } from '#common/assert.js';
-import { countLeading } from '../../lib/binary-search.js';
-import { compareWaiters, type GrantEntry, type AcquireRequest, hasToken, isHeld } from '../model/grant-entry.js';
+import { assert } from '../../../common/assert.ts';
+import { countLeading } from '../../lib/binary-search.ts';
+import { compareWaiters, type GrantEntry, type AcquireRequest, hasToken, isHeld } from '../model/grant-entry.ts';
 
 export class GrantQueue {
   readonly #granted: GrantEntry[] = [];

@@ -7,17 +7,17 @@
  * exists, except that the holder of an expiring lock has none. After each command, every remaining waiter is blocked by
  * a holder or by a waiter ahead of it.
  */
-import { assert } from '#common/assert.js';
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import { Heap } from '../../lib/heap.js';
-import { grantBytes } from '../heap-bytes.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { GrantClock, StateWrite } from '../model/result.js';
-import type { OwnedLock } from '../model/command.js';
-import { WITHDRAWAL_LEVEL } from '../model/command-kinds.js';
-import { checkAcquire } from './check-acquire.js';
-import { ExpiringLocks } from './expiring-locks.js';
-import { SortedKeys } from '../../lib/sorted-keys.js';
+import { assert } from '../../../common/assert.ts';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
+import { Heap } from '../../lib/heap.ts';
+import { grantBytes } from '../heap-bytes.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { GrantClock, StateWrite } from '../model/result.ts';
+import type { OwnedLock } from '../model/command.ts';
+import { WITHDRAWAL_LEVEL } from '../model/command-kinds.ts';
+import { checkAcquire } from './check-acquire.ts';
+import { ExpiringLocks } from './expiring-locks.ts';
+import { SortedKeys } from '../../lib/sorted-keys.ts';
 import {
   DELAY_NOT_STARTED,
   DELAY_STARTING,
@@ -30,7 +30,7 @@ import {
   newEntry,
   type NewRequest,
   withDuration,
-} from '../model/grant-entry.js';
+} from '../model/grant-entry.ts';
 import {
   ENTRIES_PER_LEASE_MAX,
   ENTRIES_PER_NAME_MAX,
@@ -39,9 +39,9 @@ import {
   GRANT_METADATA_BYTES_MAX,
   GRANT_NAMES_MAX,
   NAMES_PER_SMALL_ENTRY_MAX,
-} from './grant-limits.js';
-import { GrantQueue } from './grant-queue.js';
-import { type Owner, OwnerTally, withReserve } from '../../lib/owners.js';
+} from './grant-limits.ts';
+import { GrantQueue } from './grant-queue.ts';
+import { type Owner, OwnerTally, withReserve } from '../../lib/owners.ts';
 
 /** The reason why a holder or waiter is removed. */
 export type GrantEnd = 'released' | 'leaseRevoked' | 'leaseExpired' | 'forced' | 'durationOver' | 'lockDelayOver';

@@ -4,13 +4,13 @@
  *
  * Invariant: every live key with a lease is attached to exactly that lease, and the lease exists.
  */
-import { assert } from '#common/assert.js';
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import { LEASE_BYTES, LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES } from '../heap-bytes.js';
-import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { LeaseInfo } from '../model/result.js';
-import { type Owner, OwnerTally } from '../../lib/owners.js';
+import { assert } from '../../../common/assert.ts';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
+import { LEASE_BYTES, LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES } from '../heap-bytes.ts';
+import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { LeaseInfo } from '../model/result.ts';
+import { type Owner, OwnerTally } from '../../lib/owners.ts';
 
 /** Limits on a lease's keys. They equal a request's write limits, because one batch must delete them all. */
 export const LEASE_KEYS_MAX = REQUEST_WRITES_MAX;

@@ -1,7 +1,7 @@
 /** Tracks the lease of each key while a backup is restored. etcd allows more keys on one lease than Quorate does. */
-import type { ByteString } from '../../lib/bytes.js';
-import { LargeMap } from '../../lib/large-map.js';
-import { LeaseTable } from './lease-table.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import { LargeMap } from '../../lib/large-map.ts';
+import { LeaseTable } from './lease-table.ts';
 
 const NONE = 0n;
 

@@ -1,7 +1,7 @@
 /** Users, roles and permissions, as plain data. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { KeyRange } from './key-range.js';
-import type { Caller } from './caller.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { KeyRange } from './key-range.ts';
+import type { Caller } from './caller.ts';
 
 export type Right = 'read' | 'write' | 'readWrite';
 

@@ -1,5 +1,5 @@
 /** Properties of each command kind. Adding a kind without listing it here is a compile error. */
-import type { Command } from './command.js';
+import type { Command } from './command.ts';
 
 interface CommandFacts {
   /** The feature level (like etcd's cluster version) that the cluster must reach before the command is used. */

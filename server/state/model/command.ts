@@ -2,9 +2,9 @@
  * The commands in the Raft log, as plain data. A released command's behavior never changes; new behavior needs a new
  * kind or version. The state machine rejects an unknown kind deterministically instead of crashing.
  */
-import type { ByteString } from '../../lib/bytes.js';
-import type { Permission } from './auth-records.js';
-import type { NewRequest } from './grant-entry.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Permission } from './auth-records.ts';
+import type { NewRequest } from './grant-entry.ts';
 
 export type Command =
   | PutCommand

@@ -1,6 +1,6 @@
 /** The state of one request to acquire a lock, semaphore or election, from queueing until it is released or lost. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { Owner } from '../../lib/owners.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Owner } from '../../lib/owners.ts';
 
 export type GrantMode = 'exclusive' | 'shared';
 

@@ -1,5 +1,5 @@
 /** etcd's convention for selecting keys with a (key, rangeEnd) pair. */
-import type { ByteString } from '../../lib/bytes.js';
+import type { ByteString } from '../../lib/bytes.ts';
 
 /** The `rangeEnd` that selects every key >= `key`. */
 export const FROM_KEY_ON: ByteString = '\0';

@@ -2,7 +2,7 @@
  * Builds the operations of transactions from their messages, which have the same fields in the API and in the log.
  * A number that is not a safe integer stays unsafe, so that the operation is rejected.
  */
-import { byteStringFrom } from '../../lib/bytes.js';
+import { byteStringFrom } from '../../lib/bytes.ts';
 import type {
   AddOp,
   AppendOp,
@@ -12,7 +12,7 @@ import type {
   EnqueueOp,
   PutCommand,
   ReleaseOp,
-} from './command.js';
+} from './command.ts';
 
 type Message<Bytes extends string, Others> = Readonly<Record<Bytes, Uint8Array> & Others>;
 type Bounds = { min?: bigint | undefined; max?: bigint | undefined };

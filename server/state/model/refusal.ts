@@ -1,6 +1,6 @@
 /** The outcome of a rejected command. Every member computes the same refusal, and the command changes nothing. */
-import type { ErrorCode } from '../../lib/quorate-error.js';
-import type { CommandOutcome } from './result.js';
+import type { ErrorCode } from '../../lib/quorate-error.ts';
+import type { CommandOutcome } from './result.ts';
 
 export type Refusal = Extract<CommandOutcome, { readonly ok: false }>;
 

@@ -1,10 +1,10 @@
 /** The outputs of applying a command, as plain data: its result, its watch events and the records to store. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { ErrorCode } from '../../lib/quorate-error.js';
-import type { AuthWrite } from './auth-records.js';
-import type { Alarm, RangeQuery } from './command.js';
-import { isSessionWriteKind, type SessionWrite } from './command-kinds.js';
-import type { GrantEntry } from './grant-entry.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { ErrorCode } from '../../lib/quorate-error.ts';
+import type { AuthWrite } from './auth-records.ts';
+import type { Alarm, RangeQuery } from './command.ts';
+import { isSessionWriteKind, type SessionWrite } from './command-kinds.ts';
+import type { GrantEntry } from './grant-entry.ts';
 
 /** The position of a write: `main` is its request's store revision, and `sub` its 0-based index in the request. */
 export interface Revision {

@@ -2,12 +2,12 @@
  * Physical compaction: incrementally removes the versions that no read can reach from memory and disk, except those
  * that a pinned read needs. Each member proceeds at its own pace, which affects neither responses nor hashes.
  */
-import { assert } from '#common/assert.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { StateWrite } from '../model/result.js';
-import { STRIDE } from './key-history.js';
-import { NEVER_COMPACTED } from './revision.js';
-import type { Store } from './store.js';
+import { assert } from '../../../common/assert.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { StateWrite } from '../model/result.ts';
+import { STRIDE } from './key-history.ts';
+import { NEVER_COMPACTED } from './revision.ts';
+import type { Store } from './store.ts';
 
 export interface CompactionSlice {
   /**

@@ -3,13 +3,13 @@
  * even if this member has not removed them yet, so members with equal `revision` and `compactedRevision` get equal
  * hashes.
  */
-import { assert } from '#common/assert.js';
-import { type ByteString, bytesFrom } from '../../lib/bytes.js';
-import { CRC32, CRC_START, crcOver, crcWith } from '../../lib/crc.js';
-import type { Revision } from '../model/result.js';
-import type { Pin } from './pins.js';
-import { isVisibleAt, type RevisionRecord } from './revision.js';
-import type { Store } from './store.js';
+import { assert } from '../../../common/assert.ts';
+import { type ByteString, bytesFrom } from '../../lib/bytes.ts';
+import { CRC32, CRC_START, crcOver, crcWith } from '../../lib/crc.ts';
+import type { Revision } from '../model/result.ts';
+import type { Pin } from './pins.ts';
+import { isVisibleAt, type RevisionRecord } from './revision.ts';
+import type { Store } from './store.ts';
 
 export class HashCursor {
   /** The highest revision that the hash covers. */

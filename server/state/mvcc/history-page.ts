@@ -1,8 +1,8 @@
 /** Selects a page of one key's changes from the index in memory, so that only those are read from disk. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { Revision } from '../model/result.js';
-import { afterAllOf } from './revision.js';
-import type { Store } from './store.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { Revision } from '../model/result.ts';
+import { afterAllOf } from './revision.ts';
+import type { Store } from './store.ts';
 
 export interface HistoryQuery {
   readonly key: ByteString;

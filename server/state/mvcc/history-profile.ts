@@ -1,8 +1,8 @@
 /** Finds out how much a compaction at each revision would free. It visits every key, in slices, and changes nothing. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { KeyHistory } from './key-history.js';
-import type { Store } from './store.js';
-import { removedHeapBytes, type Size } from './store-size.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { KeyHistory } from './key-history.ts';
+import type { Store } from './store.ts';
+import { removedHeapBytes, type Size } from './store-size.ts';
 
 /** What a compaction at `revision` frees. */
 export interface Gain extends Size {

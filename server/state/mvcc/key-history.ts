@@ -7,11 +7,11 @@
  * Each older version is four numbers: main, sub, version (0 for a tombstone) and stored bytes. The put that created the
  * key is (version - 1) entries earlier. If compaction has removed that put, #firstCreated holds its revision.
  */
-import { countLeading } from '../../lib/binary-search.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { KeyValue, Revision } from '../model/result.js';
-import { ChunkedNumbers } from './chunked-numbers.js';
-import { isVisibleAt, storedBytes } from './revision.js';
+import { countLeading } from '../../lib/binary-search.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { KeyValue, Revision } from '../model/result.ts';
+import { ChunkedNumbers } from './chunked-numbers.ts';
+import { isVisibleAt, storedBytes } from './revision.ts';
 
 /** An older version of a key. Its value and lease must be fetched from disk. */
 export interface PastVersion {

@@ -1,9 +1,9 @@
 /** Direct reads of the keys in memory, for diagnosis. They change nothing, and only a usage scan checks permissions. */
-import type { KeyRights } from '../auth/key-rights.js';
-import { type HistoryPage, type HistoryQuery, selectHistoryPage } from './history-page.js';
-import { type Children, type ChildrenQuery, listChildren } from './list-children.js';
-import type { Store } from './store.js';
-import { type UsageQuery, UsageScan } from './usage-scan.js';
+import type { KeyRights } from '../auth/key-rights.ts';
+import { type HistoryPage, type HistoryQuery, selectHistoryPage } from './history-page.ts';
+import { type Children, type ChildrenQuery, listChildren } from './list-children.ts';
+import type { Store } from './store.ts';
+import { type UsageQuery, UsageScan } from './usage-scan.ts';
 
 export interface KeyIndex extends Pick<Store, 'live' | 'everyLive' | 'countLive'> {
   readonly keys: Pick<Store['keys'], 'get' | 'scan'>;

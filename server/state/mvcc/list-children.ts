@@ -1,7 +1,7 @@
 /** Lists keys as a directory. It skips the keys of a subdirectory, and counts them in the index. */
-import type { ByteString } from '../../lib/bytes.js';
-import { exclusiveEnd, prefixKeyRange } from '../model/key-range.js';
-import type { Store } from './store.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import { exclusiveEnd, prefixKeyRange } from '../model/key-range.ts';
+import type { Store } from './store.ts';
 
 export interface ChildrenQuery {
   readonly prefix: ByteString;

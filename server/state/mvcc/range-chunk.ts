@@ -1,9 +1,9 @@
 /** Divides a streamed range into chunks that are small enough to read and encode without blocking the event loop. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { RangeQuery } from '../model/command.js';
-import { exclusiveEnd, isSingleKey } from '../model/key-range.js';
-import { afterAllOf } from './revision.js';
-import type { Store } from './store.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { RangeQuery } from '../model/command.ts';
+import { exclusiveEnd, isSingleKey } from '../model/key-range.ts';
+import { afterAllOf } from './revision.ts';
+import type { Store } from './store.ts';
 
 /** The keys that one chunk examines, including those that do not exist at its revision. */
 export const CHUNK_KEYS_MAX = 1_000;

@@ -3,17 +3,17 @@
  * fetch old values and build the result. The cursor reads at a fixed position in history and pins it until done, so
  * concurrent writes and compactions do not change the result.
  */
-import { assert } from '#common/assert.js';
-import type { ByteString } from '../../lib/bytes.js';
-import type { RangeQuery } from '../model/command.js';
-import type { KeyValue, RangeResult, Revision } from '../model/result.js';
-import { isInMemory, type KeyHistory, type PastVersion, type SelectedVersion } from './key-history.js';
-import { exclusiveEnd, isSingleKey } from '../model/key-range.js';
-import type { Pin } from './pins.js';
-import { planRange, type RangePlan } from './range-plan.js';
-import { afterAllOf, RECORD_BYTES, type RevisionRecord } from './revision.js';
-import { SlicedSort } from './sliced-sort.js';
-import type { Store } from './store.js';
+import { assert } from '../../../common/assert.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { RangeQuery } from '../model/command.ts';
+import type { KeyValue, RangeResult, Revision } from '../model/result.ts';
+import { isInMemory, type KeyHistory, type PastVersion, type SelectedVersion } from './key-history.ts';
+import { exclusiveEnd, isSingleKey } from '../model/key-range.ts';
+import type { Pin } from './pins.ts';
+import { planRange, type RangePlan } from './range-plan.ts';
+import { afterAllOf, RECORD_BYTES, type RevisionRecord } from './revision.ts';
+import { SlicedSort } from './sliced-sort.ts';
+import type { Store } from './store.ts';
 
 /** Keys that a range read handles per step: well under 1 ms in a small store, 1 to 2 ms with a million keys. */
 export const RANGE_SLICE_KEYS = 2048;

@@ -3,9 +3,9 @@
  * filters, the first limit + 1 keys are taken in key order; the extra key determines `more`. A sort target other than
  * the key then still sorts those keys, including the extra one, in ascending order.
  */
-import { compareByteStrings } from '../../lib/bytes.js';
-import type { RangeQuery, SortTarget } from '../model/command.js';
-import { isInMemory, type SelectedVersion } from './key-history.js';
+import { compareByteStrings } from '../../lib/bytes.ts';
+import type { RangeQuery, SortTarget } from '../model/command.ts';
+import { isInMemory, type SelectedVersion } from './key-history.ts';
 
 export type Order = (a: SelectedVersion, b: SelectedVersion) => number;
 

@@ -2,10 +2,10 @@
  * The most recently deleted keys, in the order of their deletion. A read at a recent revision sees the live keys and
  * some of these, so it need not visit the keys that were deleted earlier.
  */
-import { countLeading } from '../../lib/binary-search.js';
-import type { Revision } from '../model/result.js';
-import type { KeyHistory } from './key-history.js';
-import { afterAllOf } from './revision.js';
+import { countLeading } from '../../lib/binary-search.ts';
+import type { Revision } from '../model/result.ts';
+import type { KeyHistory } from './key-history.ts';
+import { afterAllOf } from './revision.ts';
 
 /** The list has at most twice this many entries. A read from before the oldest one visits every deleted key. */
 export const RECENT_DELETIONS = 4_096;

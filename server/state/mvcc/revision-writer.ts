@@ -2,15 +2,15 @@
  * Performs the writes of one request. They share one main revision and are numbered from 0 within it. The first write
  * advances the store revision, so a request without writes leaves it unchanged. The caller validates beforehand.
  */
-import { assert } from '#common/assert.js';
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import type { DeleteRangeCommand, PutCommand } from '../model/command.js';
-import type { DeleteCause, Event, KeyValue, Revision, StateWrite } from '../model/result.js';
-import type { KeyHistory } from './key-history.js';
-import { exclusiveEnd, type KeyRange } from '../model/key-range.js';
-import { afterAllOf } from './revision.js';
-import { SortedKeys } from '../../lib/sorted-keys.js';
-import type { Store } from './store.js';
+import { assert } from '../../../common/assert.ts';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
+import type { DeleteRangeCommand, PutCommand } from '../model/command.ts';
+import type { DeleteCause, Event, KeyValue, Revision, StateWrite } from '../model/result.ts';
+import type { KeyHistory } from './key-history.ts';
+import { exclusiveEnd, type KeyRange } from '../model/key-range.ts';
+import { afterAllOf } from './revision.ts';
+import { SortedKeys } from '../../lib/sorted-keys.ts';
+import type { Store } from './store.ts';
 
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] };
 

@@ -1,5 +1,5 @@
 /** Positions in MVCC history. Every write has a (main, sub) position, and every read sees the writes up to one. */
-import type { KeyValue, Revision } from '../model/result.js';
+import type { KeyValue, Revision } from '../model/result.ts';
 
 /** The revision of an empty store. The first write has revision 2. */
 export const FIRST_REVISION = 1;

@@ -51,13 +51,14 @@ class Merge<T> {
   readonly #size: number;
   #atA = 0;
   #atB = 0;
+  readonly a: readonly T[];
+  readonly b: readonly T[];
+  readonly compare: (a: T, b: T) => number;
 
-  constructor(
-    readonly a: readonly T[],
-    readonly b: readonly T[],
-    readonly compare: (a: T, b: T) => number,
-    keepMax: number,
-  ) {
+  constructor(a: readonly T[], b: readonly T[], compare: (a: T, b: T) => number, keepMax: number) {
+    this.a = a;
+    this.b = b;
+    this.compare = compare;
     this.#size = Math.min(a.length + b.length, keepMax);
   }
 

@@ -1,7 +1,7 @@
 /** Counts what the keys of a store and their history take on disk and on the heap. */
-import { KEY_BYTES, LIVE_KEY_BYTES, OLD_VERSION_BYTES, stringBytes, VERSION_LIST_BYTES } from '../heap-bytes.js';
-import type { KeyValue } from '../model/result.js';
-import { storedBytes } from './revision.js';
+import { KEY_BYTES, LIVE_KEY_BYTES, OLD_VERSION_BYTES, stringBytes, VERSION_LIST_BYTES } from '../heap-bytes.ts';
+import type { KeyValue } from '../model/result.ts';
+import { storedBytes } from './revision.ts';
 
 /** An amount of data: its estimated size on disk, which the quota limits, and on the heap. */
 export interface Size {

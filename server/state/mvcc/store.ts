@@ -2,19 +2,19 @@
  * The MVCC store: every key with its history, the store revision and the compacted revision. RevisionWriter modifies it
  * during apply, Compaction removes old versions, and RangeCursor and HashCursor read it.
  */
-import { assert } from '#common/assert.js';
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import { GrantTable } from '../grant/grant-table.js';
-import { LeaseTable, ownerOfLease } from '../lease/lease-table.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { KeyValue, Revision } from '../model/result.js';
-import { KeyHistory } from './key-history.js';
-import { exclusiveEnd, isSingleKey, type KeyRange } from '../model/key-range.js';
-import { Pins } from './pins.js';
-import { RecentDeletions } from './recent-deletions.js';
-import { FIRST_REVISION, NEVER_COMPACTED } from './revision.js';
-import { StoreSize } from './store-size.js';
-import { SortedKeys } from '../../lib/sorted-keys.js';
+import { assert } from '../../../common/assert.ts';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
+import { GrantTable } from '../grant/grant-table.ts';
+import { LeaseTable, ownerOfLease } from '../lease/lease-table.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { KeyValue, Revision } from '../model/result.ts';
+import { KeyHistory } from './key-history.ts';
+import { exclusiveEnd, isSingleKey, type KeyRange } from '../model/key-range.ts';
+import { Pins } from './pins.ts';
+import { RecentDeletions } from './recent-deletions.ts';
+import { FIRST_REVISION, NEVER_COMPACTED } from './revision.ts';
+import { StoreSize } from './store-size.ts';
+import { SortedKeys } from '../../lib/sorted-keys.ts';
 
 export interface StorePoint {
   readonly revision: number;

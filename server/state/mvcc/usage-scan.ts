@@ -1,11 +1,11 @@
 /** Sums the stored bytes of keys and of their history by prefix. It works in slices, and changes nothing. */
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import type { KeyRights } from '../auth/key-rights.js';
-import { exclusiveEnd, prefixKeyRange } from '../model/key-range.js';
-import type { Revision } from '../model/result.js';
-import type { KeyHistory } from './key-history.js';
-import { storedBytes } from './revision.js';
-import type { Store } from './store.js';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
+import type { KeyRights } from '../auth/key-rights.ts';
+import { exclusiveEnd, prefixKeyRange } from '../model/key-range.ts';
+import type { Revision } from '../model/result.ts';
+import type { KeyHistory } from './key-history.ts';
+import { storedBytes } from './revision.ts';
+import type { Store } from './store.ts';
 
 export interface Usage {
   /** A prefix that ends with a slash, or a key. */

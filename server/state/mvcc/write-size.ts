@@ -3,14 +3,14 @@
  * ignoreValue on large values, and all of it must fit into one atomic batch of the storage engine. The check is
  * deterministic, so every member rejects the same requests.
  */
-import type { ByteString } from '../../lib/bytes.js';
-import type { PutCommand } from '../model/command.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { KeyValue } from '../model/result.js';
-import { isSingleKey, type KeyRange } from '../model/key-range.js';
-import type { PreparedKeys } from './revision-writer.js';
-import type { Store } from './store.js';
-import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { PutCommand } from '../model/command.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { KeyValue } from '../model/result.ts';
+import { isSingleKey, type KeyRange } from '../model/key-range.ts';
+import type { PreparedKeys } from './revision-writer.ts';
+import type { Store } from './store.ts';
+import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.ts';
 
 export class WriteSize {
   readonly #store: Store;

@@ -1,5 +1,5 @@
 /** Estimates the memory that a stored session reply takes. The estimate is identical on every member. */
-import type { KeyValue, CommandOutcome, TxnOpResult } from '../model/result.js';
+import type { KeyValue, CommandOutcome, TxnOpResult } from '../model/result.ts';
 
 /** The fixed cost of a reply, and of each transaction operation in it. */
 const REPLY_BYTES = 128;

@@ -3,10 +3,10 @@
  * new, a retry or invalid, and it expires idle sessions. Its time advances only through log commands. Only apply may
  * modify the table.
  */
-import { assert } from '#common/assert.js';
-import { SESSION_BYTES } from '../heap-bytes.js';
-import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.js';
-import { type Refusal, refuse } from '../model/refusal.js';
+import { assert } from '../../../common/assert.ts';
+import { SESSION_BYTES } from '../heap-bytes.ts';
+import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
 import type {
   CommandOutcome,
   Revision,
@@ -14,9 +14,9 @@ import type {
   SessionOutcome,
   StateWrite,
   TxnOpResult,
-} from '../model/result.js';
-import { afterAllOf } from '../mvcc/revision.js';
-import { type KeptReply, Session } from './session.js';
+} from '../model/result.ts';
+import { afterAllOf } from '../mvcc/revision.ts';
+import { type KeptReply, Session } from './session.ts';
 import {
   CLIENT_NAME_LENGTH_MAX,
   CLUSTER_TIME_PERIOD_MS,
@@ -28,9 +28,9 @@ import {
   SETTLED_WHEN_CLOSED,
   WINDOW_BYTES,
   WINDOW_REPLIES,
-} from './session-limits.js';
-import { replyBytes } from './reply-size.js';
-import { type Owner, OwnerTally } from '../../lib/owners.js';
+} from './session-limits.ts';
+import { replyBytes } from './reply-size.ts';
+import { type Owner, OwnerTally } from '../../lib/owners.ts';
 
 /** Whether to apply a session write, return its stored reply, or reject it. `writes` update the session record. */
 export type Admission =

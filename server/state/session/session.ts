@@ -7,11 +7,11 @@
  * Invariant: a reply is kept for exactly the numbers in (settled, applied]. If `settled` exceeds `applied`, the client
  * has abandoned the writes in between, and the next write follows `settled`.
  */
-import { assert } from '#common/assert.js';
-import type { SessionOutcome, SessionInfo, SessionReply } from '../model/result.js';
-import { replyBytes } from './reply-size.js';
-import { SETTLED_WHEN_CLOSED, WINDOW_REPLIES } from './session-limits.js';
-import { clientOfSession } from '#common/client-name.js';
+import { assert } from '../../../common/assert.ts';
+import type { SessionOutcome, SessionInfo, SessionReply } from '../model/result.ts';
+import { replyBytes } from './reply-size.ts';
+import { SETTLED_WHEN_CLOSED, WINDOW_REPLIES } from './session-limits.ts';
+import { clientOfSession } from '../../../common/client-name.ts';
 
 export interface KeptReply {
   readonly outcome: SessionOutcome;

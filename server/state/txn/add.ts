@@ -1,8 +1,8 @@
 /** The add operation: atomic arithmetic on a key that holds an integer as decimal text. */
-import type { AddOp } from '../model/command.js';
-import { singleKeyRange } from '../model/key-range.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.js';
+import type { AddOp } from '../model/command.ts';
+import { singleKeyRange } from '../model/key-range.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.ts';
 
 /** The only accepted form of an integer, which is also the form that an addition writes. */
 const INTEGER = /^(?:0|-?[1-9]\d*)$/;

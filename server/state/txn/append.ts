@@ -2,13 +2,13 @@
  * The append operation, which corresponds to ZooKeeper's sequential node. The new key ends with the position of its write
  * in the history, so the keys under a prefix sort in the order of their creation, and no counter has to be stored.
  */
-import type { ByteString } from '../../lib/bytes.js';
-import type { AppendOp } from '../model/command.js';
-import { prefixKeyRange } from '../model/key-range.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { Revision } from '../model/result.js';
-import type { Store } from '../mvcc/store.js';
-import { checkKey, checkLease, type OpKind } from './op-kind.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { AppendOp } from '../model/command.ts';
+import { prefixKeyRange } from '../model/key-range.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { Revision } from '../model/result.ts';
+import type { Store } from '../mvcc/store.ts';
+import { checkKey, checkLease, type OpKind } from './op-kind.ts';
 
 /** Enough digits for every safe integer, and for the position of a write within a revision (REQUEST_WRITES_MAX). */
 const REVISION_DIGITS = 16;

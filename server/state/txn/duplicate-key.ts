@@ -7,10 +7,10 @@
  * - Deletes never conflict with each other, and a fence or an addition counts as a put.
  * - An open-ended delete (rangeEnd '\0') never conflicts, so "delete all, then put" is valid.
  */
-import { countLeading } from '../../lib/binary-search.js';
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import type { DeleteRangeCommand, TxnCommand, TxnOp } from '../model/command.js';
-import { lookUpOpKind } from './op-kinds.js';
+import { countLeading } from '../../lib/binary-search.ts';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
+import type { DeleteRangeCommand, TxnCommand, TxnOp } from '../model/command.ts';
+import { lookUpOpKind } from './op-kinds.ts';
 
 export function duplicateKey(ops: readonly TxnOp[]): ByteString | undefined {
   return new WrittenKeys().addAll(ops);

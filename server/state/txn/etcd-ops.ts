@@ -1,11 +1,11 @@
 /** etcd's three operations: range, put and delete. A standalone put or delete follows the same rules. */
-import type { DeleteRangeCommand, PutCommand, RangeQuery, SortOrder, SortTarget } from '../model/command.js';
-import { singleKeyRange } from '../model/key-range.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import { afterAllOf } from '../mvcc/revision.js';
-import type { Store } from '../mvcc/store.js';
-import { WriteSize } from '../mvcc/write-size.js';
-import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.js';
+import type { DeleteRangeCommand, PutCommand, RangeQuery, SortOrder, SortTarget } from '../model/command.ts';
+import { singleKeyRange } from '../model/key-range.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import { afterAllOf } from '../mvcc/revision.ts';
+import type { Store } from '../mvcc/store.ts';
+import { WriteSize } from '../mvcc/write-size.ts';
+import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.ts';
 
 const SORT_ORDERS: ReadonlySet<SortOrder> = new Set(['none', 'ascend', 'descend']);
 const SORT_TARGETS: ReadonlySet<SortTarget> = new Set(['key', 'version', 'create', 'mod', 'value']);

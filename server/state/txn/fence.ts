@@ -2,11 +2,11 @@
  * The fence operation of transactions, which rejects stale fencing tokens. It keeps the highest token seen so far (the
  * mark) in decimal in an ordinary key, which can be read, watched and deleted like any other key.
  */
-import type { FenceOp } from '../model/command.js';
-import { singleKeyRange } from '../model/key-range.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { Store } from '../mvcc/store.js';
-import { checkKey, type OpKind } from './op-kind.js';
+import type { FenceOp } from '../model/command.ts';
+import { singleKeyRange } from '../model/key-range.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { Store } from '../mvcc/store.ts';
+import { checkKey, type OpKind } from './op-kind.ts';
 
 const MARK = /^[1-9]\d{0,15}$/;
 

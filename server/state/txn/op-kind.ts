@@ -1,11 +1,11 @@
 /** The interface that each kind of transaction operation implements. op-kinds.ts lists the implementations. */
-import type { ByteString } from '../../lib/bytes.js';
-import type { KeyRange } from '../model/key-range.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { KeyValue, TxnOpResult } from '../model/result.js';
-import type { RevisionWriter } from '../mvcc/revision-writer.js';
-import type { Store } from '../mvcc/store.js';
-import type { WriteSize } from '../mvcc/write-size.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import type { KeyRange } from '../model/key-range.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { KeyValue, TxnOpResult } from '../model/result.ts';
+import type { RevisionWriter } from '../mvcc/revision-writer.ts';
+import type { Store } from '../mvcc/store.ts';
+import type { WriteSize } from '../mvcc/write-size.ts';
 
 /** The store as an operation will find it, after the earlier deletes of its transaction. */
 export interface OpView {

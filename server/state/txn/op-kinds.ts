@@ -2,14 +2,14 @@
  * The table of transaction operations. Validation, permissions, alarms, feature levels and apply all read it, so a new
  * operation changes none of them. A kind without an entry is a compile error.
  */
-import type { PlainOp } from '../model/command.js';
-import { ADD } from './add.js';
-import { APPEND } from './append.js';
-import { DELETE_RANGE, PUT, RANGE } from './etcd-ops.js';
-import { FENCE } from './fence.js';
-import type { OpKind } from './op-kind.js';
-import { CLAIM, DISPATCH, ENQUEUE } from './queue.js';
-import { RELEASE } from './release.js';
+import type { PlainOp } from '../model/command.ts';
+import { ADD } from './add.ts';
+import { APPEND } from './append.ts';
+import { DELETE_RANGE, PUT, RANGE } from './etcd-ops.ts';
+import { FENCE } from './fence.ts';
+import type { OpKind } from './op-kind.ts';
+import { CLAIM, DISPATCH, ENQUEUE } from './queue.ts';
+import { RELEASE } from './release.ts';
 
 const OP_KINDS: { readonly [Op in PlainOp as Op['kind']]: OpKind<Op> } = {
   range: RANGE,

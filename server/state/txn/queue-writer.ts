@@ -14,12 +14,12 @@
  *
  * Clients can write any of these keys, so every method must accept every state.
  */
-import { GROUP_CONSUMER_START, parseCount, storedGroupId } from '#common/recipes/queue-groups.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { prefixKeyRange } from '../model/key-range.js';
-import type { KeyValue } from '../model/result.js';
-import type { RevisionWriter } from '../mvcc/revision-writer.js';
-import { formatPosition } from './append.js';
+import { GROUP_CONSUMER_START, parseCount, storedGroupId } from '../../../common/recipes/queue-groups.ts';
+import type { ByteString } from '../../lib/bytes.ts';
+import { prefixKeyRange } from '../model/key-range.ts';
+import type { KeyValue } from '../model/result.ts';
+import type { RevisionWriter } from '../mvcc/revision-writer.ts';
+import { formatPosition } from './append.ts';
 
 export const RERUN_LEVEL = 6;
 /** The feature level from which a queue has groups and a limit. */

@@ -2,19 +2,19 @@
  * The operations of a work queue, whose keys queue-writer.ts describes. `enqueue` gives a job to a free slot, `claim`
  * gives a slot the oldest job, and `dispatch` continues after a change of the limit or the removal of a job.
  */
-import { GROUP_CONSUMER_START, groupOfId, isGroupId, withGroupId } from '#common/recipes/queue-groups.js';
-import { SLOT_DIGITS } from '#common/recipes/queue.js';
-import { countLeading } from '../../lib/binary-search.js';
-import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import type { ClaimOp, DispatchOp, EnqueueOp, PlainOp } from '../model/command.js';
-import { prefixKeyRange } from '../model/key-range.js';
-import { type Refusal, refuse } from '../model/refusal.js';
-import type { KeyValue, TxnOpResult } from '../model/result.js';
-import type { RevisionWriter } from '../mvcc/revision-writer.js';
-import type { Store } from '../mvcc/store.js';
-import type { WriteSize } from '../mvcc/write-size.js';
-import { checkPositionFree } from './append.js';
-import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.js';
+import { GROUP_CONSUMER_START, groupOfId, isGroupId, withGroupId } from '../../../common/recipes/queue-groups.ts';
+import { SLOT_DIGITS } from '../../../common/recipes/queue.ts';
+import { countLeading } from '../../lib/binary-search.ts';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
+import type { ClaimOp, DispatchOp, EnqueueOp, PlainOp } from '../model/command.ts';
+import { prefixKeyRange } from '../model/key-range.ts';
+import { type Refusal, refuse } from '../model/refusal.ts';
+import type { KeyValue, TxnOpResult } from '../model/result.ts';
+import type { RevisionWriter } from '../mvcc/revision-writer.ts';
+import type { Store } from '../mvcc/store.ts';
+import type { WriteSize } from '../mvcc/write-size.ts';
+import { checkPositionFree } from './append.ts';
+import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.ts';
 import {
   depthOf,
   GROUP_LEVEL,
@@ -26,7 +26,7 @@ import {
   READY,
   RERUN_LEVEL,
   WRITE_BYTES_MAX,
-} from './queue-writer.js';
+} from './queue-writer.ts';
 
 const SLOT_MAX = 10 ** SLOT_DIGITS - 1;
 /** An upper bound of the writes that move one job. */

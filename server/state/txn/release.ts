@@ -1,9 +1,9 @@
 /** The release operation, with which a lock's holder writes and passes the lock on in one log entry. */
-import { checkAttemptId, checkGrantName } from '../grant/check-acquire.js';
-import type { PlainOp, ReleaseOp } from '../model/command.js';
-import { lockKeysOf } from '../model/key-range.js';
-import { refuse } from '../model/refusal.js';
-import { checkKey, type OpKind } from './op-kind.js';
+import { checkAttemptId, checkGrantName } from '../grant/check-acquire.ts';
+import type { PlainOp, ReleaseOp } from '../model/command.ts';
+import { lockKeysOf } from '../model/key-range.ts';
+import { refuse } from '../model/refusal.ts';
+import { checkKey, type OpKind } from './op-kind.ts';
 
 export const RELEASE: OpKind<ReleaseOp> = {
   level: 6,

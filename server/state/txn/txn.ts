@@ -3,19 +3,19 @@
  * ones, see the state before the transaction. Nothing is written until the chosen branches are valid, so no rollback is
  * needed.
  */
-import { assertNever } from '#common/assert.js';
-import { type ByteString, compareBigints, compareByteStrings } from '../../lib/bytes.js';
-import type { Compare, CompareResult, PlainOp, TxnCommand } from '../model/command.js';
-import { FROM_KEY_ON, isSingleKey } from '../model/key-range.js';
-import type { Refusal } from '../model/refusal.js';
-import type { KeyValue, TxnOpResult } from '../model/result.js';
-import type { PreparedKeys, RevisionWriter } from '../mvcc/revision-writer.js';
-import type { Store } from '../mvcc/store.js';
-import { WriteSize } from '../mvcc/write-size.js';
-import { checkBesideAppend } from './append.js';
-import type { OpView } from './op-kind.js';
-import { lookUpOpKind } from './op-kinds.js';
-import { checkBesideQueues } from './queue.js';
+import { assertNever } from '../../../common/assert.ts';
+import { type ByteString, compareBigints, compareByteStrings } from '../../lib/bytes.ts';
+import type { Compare, CompareResult, PlainOp, TxnCommand } from '../model/command.ts';
+import { FROM_KEY_ON, isSingleKey } from '../model/key-range.ts';
+import type { Refusal } from '../model/refusal.ts';
+import type { KeyValue, TxnOpResult } from '../model/result.ts';
+import type { PreparedKeys, RevisionWriter } from '../mvcc/revision-writer.ts';
+import type { Store } from '../mvcc/store.ts';
+import { WriteSize } from '../mvcc/write-size.ts';
+import { checkBesideAppend } from './append.ts';
+import type { OpView } from './op-kind.ts';
+import { lookUpOpKind } from './op-kinds.ts';
+import { checkBesideQueues } from './queue.ts';
 
 /** The branch that a transaction takes, with its nested transactions resolved in the same way. */
 export interface TakenPath {

@@ -1,9 +1,9 @@
 /** Encodes and decodes alarms for the store and the log. */
-import * as wire from '@quorate/proto/quorate/internal/command.js';
-import { safeInteger } from '../../lib/integers.js';
-import type { Alarm, AlarmType } from '../../state/model/command.js';
-import { alarmSubkey } from './keys.js';
-import { enumValueAt } from './query-codec.js';
+import * as wire from '../../../proto/gen/quorate/internal/command.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import type { Alarm, AlarmType } from '../../state/model/command.ts';
+import { alarmSubkey } from './keys.ts';
+import { enumValueAt } from './query-codec.ts';
 
 /** Indexed by protobuf enum number. */
 const ALARM_TYPES: readonly AlarmType[] = ['noSpace', 'corrupt'];

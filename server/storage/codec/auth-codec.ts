@@ -1,10 +1,10 @@
 /** Encodes and decodes the payloads of auth settings, users and roles. Log entries use the same permission message. */
-import type * as log from '@quorate/proto/quorate/internal/command.js';
-import * as wire from '@quorate/proto/quorate/internal/storage.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { safeInteger } from '../../lib/integers.js';
-import type { AuthSettings, Permission, Right, RoleRecord, UserRecord } from '../../state/model/auth-records.js';
-import { enumValueAt } from './query-codec.js';
+import type * as log from '../../../proto/gen/quorate/internal/command.ts';
+import * as wire from '../../../proto/gen/quorate/internal/storage.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import type { AuthSettings, Permission, Right, RoleRecord, UserRecord } from '../../state/model/auth-records.ts';
+import { enumValueAt } from './query-codec.ts';
 
 export function encodeAuthSettings({ isEnabled, revision, lastId, tokenKey }: AuthSettings): Uint8Array {
   const numbers = { revision: BigInt(revision), lastId: BigInt(lastId) };

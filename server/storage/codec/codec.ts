@@ -3,18 +3,18 @@
  * on input that the encoders cannot have produced, and `decodeStored` adds the record's name to the error.
  */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import * as raftProto from '@quorate/proto/quorate/internal/raft.js';
-import * as storageProto from '@quorate/proto/quorate/internal/storage.js';
-import { ReusedWriter } from '../../lib/reused-writer.js';
-import type { ConfState, HardState, LogIndex, SnapshotMeta } from '../../raft/types.js';
-import type { LeaseInfo, MemberRecord } from '../../state/model/result.js';
-import { FIRST_FORMAT, type StoreVersion } from '../formats.js';
-import type { MemberIdentity } from '../data-dir/identity.js';
-import type { AppliedPoint } from '../member-store.js';
-import type { StateHash } from '../state-hash.js';
-import { StorageCorruptionError } from '../storage-errors.js';
-import { openRecord } from './record.js';
-import { outageGraceOf } from '../../lib/outage-grace.js';
+import * as raftProto from '../../../proto/gen/quorate/internal/raft.ts';
+import * as storageProto from '../../../proto/gen/quorate/internal/storage.ts';
+import { ReusedWriter } from '../../lib/reused-writer.ts';
+import type { ConfState, HardState, LogIndex, SnapshotMeta } from '../../raft/types.ts';
+import type { LeaseInfo, MemberRecord } from '../../state/model/result.ts';
+import { FIRST_FORMAT, type StoreVersion } from '../formats.ts';
+import type { MemberIdentity } from '../data-dir/identity.ts';
+import type { AppliedPoint } from '../member-store.ts';
+import type { StateHash } from '../state-hash.ts';
+import { StorageCorruptionError } from '../storage-errors.ts';
+import { openRecord } from './record.ts';
+import { outageGraceOf } from '../../lib/outage-grace.ts';
 
 /** Which stored copy (generation) of the state and log is in use, and the entry after which its log starts. */
 export interface ActiveGeneration {

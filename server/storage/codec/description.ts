@@ -1,10 +1,10 @@
 /** A member's description of its cluster, sent to a peer that is about to join or bootstrap. */
-import { DescribeReply } from '@quorate/proto/quorate/internal/peer.js';
-import { FEATURE_LEVEL } from '../../lib/feature-level.js';
-import type { MemberRecord } from '../../state/model/result.js';
-import type { BootstrapDisks } from '../data-dir/bootstrap-disks.js';
-import type { NamedPeer } from '../data-dir/identity.js';
-import { memberFrom, memberMessage } from './codec.js';
+import { DescribeReply } from '../../../proto/gen/quorate/internal/peer.ts';
+import { FEATURE_LEVEL } from '../../lib/feature-level.ts';
+import type { MemberRecord } from '../../state/model/result.ts';
+import type { BootstrapDisks } from '../data-dir/bootstrap-disks.ts';
+import type { NamedPeer } from '../data-dir/identity.ts';
+import { memberFrom, memberMessage } from './codec.ts';
 
 export interface Description {
   readonly clusterId: bigint;

@@ -3,12 +3,12 @@
  * client write passes through it several times on every member. It must match the generated protobuf code, which it
  * falls back to for rare entries.
  */
-import * as raftProto from '@quorate/proto/quorate/internal/raft.js';
-import { safeInteger } from '../../lib/integers.js';
-import { WireReader } from '../../lib/wire-reader.js';
-import { bytesFieldSize, varintFieldSize, type WireWriter } from '../../lib/wire-writer.js';
-import type { ConfState, Entry } from '../../raft/types.js';
-import { confFrom, confMessage } from './codec.js';
+import * as raftProto from '../../../proto/gen/quorate/internal/raft.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import { WireReader } from '../../lib/wire-reader.ts';
+import { bytesFieldSize, varintFieldSize, type WireWriter } from '../../lib/wire-writer.ts';
+import type { ConfState, Entry } from '../../raft/types.ts';
+import { confFrom, confMessage } from './codec.ts';
 
 const tag = { term: 0x08, index: 0x10, kind: 0x18, data: 0x22 } as const;
 const KIND_FIELD_BYTES = 2;

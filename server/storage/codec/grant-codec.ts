@@ -3,14 +3,14 @@
  * both these records and Raft log entries contain.
  */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import type * as log from '@quorate/proto/quorate/internal/command.js';
-import * as wire from '@quorate/proto/quorate/internal/storage.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { safeInteger } from '../../lib/integers.js';
-import { ReusedWriter } from '../../lib/reused-writer.js';
-import type { AcquireRequest, ExpiringEntry, GrantEntry, GrantMode } from '../../state/model/grant-entry.js';
-import type { GrantClock } from '../../state/model/result.js';
-import { enumValueAt } from './query-codec.js';
+import type * as log from '../../../proto/gen/quorate/internal/command.ts';
+import * as wire from '../../../proto/gen/quorate/internal/storage.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import { ReusedWriter } from '../../lib/reused-writer.ts';
+import type { AcquireRequest, ExpiringEntry, GrantEntry, GrantMode } from '../../state/model/grant-entry.ts';
+import type { GrantClock } from '../../state/model/result.ts';
+import { enumValueAt } from './query-codec.ts';
 
 const writer = new ReusedWriter(() => new BinaryWriter());
 

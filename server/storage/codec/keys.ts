@@ -10,10 +10,10 @@
  * generation, and the record 'mActive' names the one in use. The state of a generation is one contiguous key range that
  * starts with the applied point, so a single iterator reads a consistent view of it.
  */
-import { WireWriter } from '../../lib/wire-writer.js';
-import type { LogIndex, NodeId } from '../../raft/types.js';
-import type { Revision } from '../../state/model/result.js';
-import type { KeyRange } from '../engine/engine.js';
+import { WireWriter } from '../../lib/wire-writer.ts';
+import type { LogIndex, NodeId } from '../../raft/types.ts';
+import type { Revision } from '../../state/model/result.ts';
+import type { KeyRange } from '../engine/engine.ts';
 
 const LOG_PREFIX = 0x6c;
 const STATE_PREFIX = 0x73;

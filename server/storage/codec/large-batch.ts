@@ -1,10 +1,10 @@
 /** Encodes a large batch of log entries and state writes in slices, so that it does not block the event loop. */
-import type { Entry } from '../../raft/types.js';
-import type { StateWrite } from '../../state/model/result.js';
-import type { EngineOp, Pause } from '../engine/engine.js';
-import { inSlices, isOneSlice } from '../engine/slices.js';
-import { entryOp } from './record-ops.js';
-import { StateOps } from './state-ops.js';
+import type { Entry } from '../../raft/types.ts';
+import type { StateWrite } from '../../state/model/result.ts';
+import type { EngineOp, Pause } from '../engine/engine.ts';
+import { inSlices, isOneSlice } from '../engine/slices.ts';
+import { entryOp } from './record-ops.ts';
+import { StateOps } from './state-ops.ts';
 
 export interface BatchContent {
   readonly entries: readonly Entry[];

@@ -1,8 +1,8 @@
 /** Converts range queries to and from the message in command.proto, which log entries and stored replies use. */
-import type * as wire from '@quorate/proto/quorate/internal/command.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { safeInteger } from '../../lib/integers.js';
-import type { RangeQuery, SortOrder, SortTarget } from '../../state/model/command.js';
+import type * as wire from '../../../proto/gen/quorate/internal/command.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import type { RangeQuery, SortOrder, SortTarget } from '../../state/model/command.ts';
 
 /** SORT_ORDERS and SORT_TARGETS are indexed by protobuf enum number. */
 const SORT_ORDERS: readonly SortOrder[] = ['none', 'ascend', 'descend'];

@@ -1,20 +1,20 @@
 /** Builds the engine operation that puts or deletes one record, with its key, payload and checksum. */
-import { WireWriter } from '../../lib/wire-writer.js';
-import type { Entry, HardState, LogIndex } from '../../raft/types.js';
-import type { PutRevision, StateWrite } from '../../state/model/result.js';
-import type { ActiveGeneration } from './codec.js';
-import * as codec from './codec.js';
-import type { EngineOp } from '../engine/engine.js';
-import type { StoreVersion } from '../formats.js';
-import type { MemberIdentity } from '../data-dir/identity.js';
-import { entrySize, writeEntry } from './entry-codec.js';
-import { encodeAlarm, subkeyOfAlarm } from './alarm-records.js';
-import { encodeAuthSettings, encodeRole, encodeUser } from './auth-codec.js';
-import { encodeGrant, encodeGrantClock } from './grant-codec.js';
-import * as keys from './keys.js';
-import { CRC_BYTES, frameRecord, sealRecord } from './record.js';
-import { revisionSizeMax, writeRevision } from './revision-codec.js';
-import { encodeReply, encodeSession, encodeSessionClock } from './session-codec.js';
+import { WireWriter } from '../../lib/wire-writer.ts';
+import type { Entry, HardState, LogIndex } from '../../raft/types.ts';
+import type { PutRevision, StateWrite } from '../../state/model/result.ts';
+import type { ActiveGeneration } from './codec.ts';
+import * as codec from './codec.ts';
+import type { EngineOp } from '../engine/engine.ts';
+import type { StoreVersion } from '../formats.ts';
+import type { MemberIdentity } from '../data-dir/identity.ts';
+import { entrySize, writeEntry } from './entry-codec.ts';
+import { encodeAlarm, subkeyOfAlarm } from './alarm-records.ts';
+import { encodeAuthSettings, encodeRole, encodeUser } from './auth-codec.ts';
+import { encodeGrant, encodeGrantClock } from './grant-codec.ts';
+import * as keys from './keys.ts';
+import { CRC_BYTES, frameRecord, sealRecord } from './record.ts';
+import { revisionSizeMax, writeRevision } from './revision-codec.ts';
+import { encodeReply, encodeSession, encodeSessionClock } from './session-codec.ts';
 
 /** The keys and records of a batch share this writer's buffers, and are garbage collected together. */
 const writer = new WireWriter();

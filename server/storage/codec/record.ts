@@ -3,9 +3,9 @@
  * verify their own checksums. The CRC detects both flipped bits and a value that is stored under the wrong key.
  */
 import { crc32 } from 'node:zlib';
-import { CRC32, CRC_START, crcOver } from '../../lib/crc.js';
-import { writeUint32 } from '../../lib/wire-writer.js';
-import { StorageCorruptionError } from '../storage-errors.js';
+import { CRC32, CRC_START, crcOver } from '../../lib/crc.ts';
+import { writeUint32 } from '../../lib/wire-writer.ts';
+import { StorageCorruptionError } from '../storage-errors.ts';
 
 export const CRC_BYTES = 4;
 

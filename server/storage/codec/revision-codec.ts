@@ -2,13 +2,13 @@
  * Encodes and decodes MVCC revision records. The codec is hand-written because every member stores one record per
  * changed key and reads all of them at startup. It must match the generated protobuf code.
  */
-import * as storageProto from '@quorate/proto/quorate/internal/storage.js';
-import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { safeInteger } from '../../lib/integers.js';
-import { WireReader } from '../../lib/wire-reader.js';
-import type { WireWriter } from '../../lib/wire-writer.js';
-import type { DeleteCause, KeyValue, PutRevision } from '../../state/model/result.js';
-import type { StoredRevision } from '../member-store.js';
+import * as storageProto from '../../../proto/gen/quorate/internal/storage.ts';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import { WireReader } from '../../lib/wire-reader.ts';
+import type { WireWriter } from '../../lib/wire-writer.ts';
+import type { DeleteCause, KeyValue, PutRevision } from '../../state/model/result.ts';
+import type { StoredRevision } from '../member-store.ts';
 
 const tag = {
   key: 0x0a,

@@ -1,10 +1,10 @@
 /** Encodes and decodes the payloads of session records, including the replies that are stored for retried writes. */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import * as wire from '@quorate/proto/quorate/internal/storage.js';
-import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
-import { safeInteger } from '../../lib/integers.js';
-import type { ErrorCode } from '../../lib/quorate-error.js';
-import { ReusedWriter } from '../../lib/reused-writer.js';
+import * as wire from '../../../proto/gen/quorate/internal/storage.ts';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import type { ErrorCode } from '../../lib/quorate-error.ts';
+import { ReusedWriter } from '../../lib/reused-writer.ts';
 import type {
   SessionClock,
   SessionInfo,
@@ -12,10 +12,10 @@ import type {
   SessionReply,
   SessionResult,
   TxnOpResult,
-} from '../../state/model/result.js';
-import { queryFromWire, queryToWire } from './query-codec.js';
-import { keyValueFrom, keyValueToWire } from './revision-codec.js';
-import { outageGraceOf } from '../../lib/outage-grace.js';
+} from '../../state/model/result.ts';
+import { queryFromWire, queryToWire } from './query-codec.ts';
+import { keyValueFrom, keyValueToWire } from './revision-codec.ts';
+import { outageGraceOf } from '../../lib/outage-grace.ts';
 
 const writer = new ReusedWriter(() => new BinaryWriter());
 

@@ -1,9 +1,9 @@
 /** Converts a batch of state writes to engine operations, and computes what each write adds to the state hash. */
-import type { SessionReply, StateWrite } from '../../state/model/result.js';
-import type { EngineOp } from '../engine/engine.js';
-import { stateOp } from './record-ops.js';
-import { isPlain } from './session-codec.js';
-import { hashRecord, hashWrite } from './write-hash.js';
+import type { SessionReply, StateWrite } from '../../state/model/result.ts';
+import type { EngineOp } from '../engine/engine.ts';
+import { stateOp } from './record-ops.ts';
+import { isPlain } from './session-codec.ts';
+import { hashRecord, hashWrite } from './write-hash.ts';
 
 /** In a batch with this many operations, further tombstones are packed. */
 const PACKED_FROM = 2_000;
@@ -89,12 +89,17 @@ function follows({ session, sequence, revision }: SessionReply, last: SessionRep
  * which DELETING_KEY_BYTES has no room for if the response or a watcher keeps the previous versions.
  */
 class PackedPut {
-  private constructor(
-    private readonly bytes: ArrayBufferLike,
-    private readonly offset: number,
-    private readonly keyBytes: number,
-    private readonly valueBytes: number,
-  ) {}
+  private readonly bytes: ArrayBufferLike;
+  private readonly offset: number;
+  private readonly keyBytes: number;
+  private readonly valueBytes: number;
+
+  private constructor(bytes: ArrayBufferLike, offset: number, keyBytes: number, valueBytes: number) {
+    this.bytes = bytes;
+    this.offset = offset;
+    this.keyBytes = keyBytes;
+    this.valueBytes = valueBytes;
+  }
 
   /** Returns `op` itself, unless its value directly follows its key in memory. */
   static of(op: EngineOp): EngineOp {

@@ -1,15 +1,15 @@
 /** Decodes stored session, lock, auth and alarm records, and checks that each matches the key it is stored under. */
-import type { GrantRecord } from '../../state/grant/grant-table.js';
-import type { AuthRecord } from '../../state/model/auth-records.js';
-import type { Alarm } from '../../state/model/command.js';
-import type { SessionRecord } from '../../state/session/session-table.js';
-import { StorageCorruptionError } from '../storage-errors.js';
-import { decodeAlarm, subkeyOfAlarm } from './alarm-records.js';
-import { decodeAuthSettings, decodeRole, decodeUser } from './auth-codec.js';
-import { decodeRecord } from './codec.js';
-import { decodeGrant, decodeGrantClock } from './grant-codec.js';
-import * as keys from './keys.js';
-import { decodeReply, decodeSession, decodeSessionClock } from './session-codec.js';
+import type { GrantRecord } from '../../state/grant/grant-table.ts';
+import type { AuthRecord } from '../../state/model/auth-records.ts';
+import type { Alarm } from '../../state/model/command.ts';
+import type { SessionRecord } from '../../state/session/session-table.ts';
+import { StorageCorruptionError } from '../storage-errors.ts';
+import { decodeAlarm, subkeyOfAlarm } from './alarm-records.ts';
+import { decodeAuthSettings, decodeRole, decodeUser } from './auth-codec.ts';
+import { decodeRecord } from './codec.ts';
+import { decodeGrant, decodeGrantClock } from './grant-codec.ts';
+import * as keys from './keys.ts';
+import { decodeReply, decodeSession, decodeSessionClock } from './session-codec.ts';
 
 const { stateTable } = keys;
 

@@ -4,11 +4,11 @@
  * texts that a later release may reword. Otherwise members would appear to diverge during a rolling upgrade.
  */
 import { crc32 } from 'node:zlib';
-import type { MemberRecord, SessionReply, StateWrite } from '../../state/model/result.js';
-import type { EngineOp } from '../engine/engine.js';
-import { stateSubkey } from './keys.js';
-import { stateOp } from './record-ops.js';
-import { isPlain } from './session-codec.js';
+import type { MemberRecord, SessionReply, StateWrite } from '../../state/model/result.ts';
+import type { EngineOp } from '../engine/engine.ts';
+import { stateSubkey } from './keys.ts';
+import { stateOp } from './record-ops.ts';
+import { isPlain } from './session-codec.ts';
 
 /** Seeds that distinguish the kinds of write in the state hash. */
 const RECORD = 1;

@@ -5,7 +5,7 @@
  * fencing tokens of the lost cluster, which must never be issued twice. A disk ID can therefore include its creation
  * time, and the new cluster starts its counters at a number that is derived from the newest disk.
  */
-import type { NodeId } from '../../raft/types.js';
+import type { NodeId } from '../../raft/types.ts';
 
 /** The random ID that each initial member gave its data directory at bootstrap, by member ID. */
 export type BootstrapDisks = ReadonlyMap<NodeId, string>;

@@ -1,19 +1,19 @@
 /** A small file that a member can do without. It is replaced atomically, but not synced. */
 import { readFile } from 'node:fs/promises';
-import type { Logger } from '../../lib/logger.js';
-import { OwnFile } from './own-file.js';
+import type { Logger } from '../../lib/logger.ts';
+import { OwnFile } from './own-file.ts';
 
 export class CacheFile {
   readonly #file: OwnFile;
   #next: string | undefined;
   #saving = Promise.resolve();
+  private readonly subject: string;
+  private readonly logger: Logger;
 
   /** `subject` names the content in the warning about a failed write. */
-  constructor(
-    path: string,
-    private readonly subject: string,
-    private readonly logger: Logger,
-  ) {
+  constructor(path: string, subject: string, logger: Logger) {
+    this.subject = subject;
+    this.logger = logger;
     this.#file = new OwnFile(path);
   }
 

@@ -5,12 +5,12 @@
 import { constants, existsSync, readFileSync } from 'node:fs';
 import { access, chmod, mkdir, readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { replaceFile } from '#common/platform/replace-file.js';
-import { EngineError, type EngineName } from '../engine/engine.js';
-import { holdsWrites } from '../engine/files/engine-files.js';
-import { systemErrorCode, ifExists, syncDirectoryEntries } from '../files.js';
-import { type IdentityFile, identityMissing, parseIdentity } from './identity.js';
-import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
+import { replaceFile } from '../../../common/platform/replace-file.ts';
+import { EngineError, type EngineName } from '../engine/engine.ts';
+import { holdsWrites } from '../engine/files/engine-files.ts';
+import { systemErrorCode, ifExists, syncDirectoryEntries } from '../files.ts';
+import { type IdentityFile, identityMissing, parseIdentity } from './identity.ts';
+import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.ts';
 
 export const IDENTITY_FILE = 'identity.json';
 const DIRECTORY_MODE = 0o700;

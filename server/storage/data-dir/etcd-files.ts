@@ -1,7 +1,7 @@
 /** Detects etcd's files in a directory, without changing it. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { systemErrorCode } from '../files.js';
+import { systemErrorCode } from '../files.ts';
 
 /** Paths of etcd's database file, relative to etcd's `--data-dir` or to its `member` folder. */
 const DATABASES = ['member/snap/db', 'snap/db'];

@@ -5,7 +5,7 @@
  */
 import { mkdir, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { ifExists } from '../files.js';
+import { ifExists } from '../files.ts';
 
 const formerOf = (path: string): string => `${path}.removed`;
 

@@ -3,10 +3,10 @@
  * that has lost its files opens as an empty database without an error. Only this file shows that such a member is not
  * new.
  */
-import type { NodeId } from '../../raft/types.js';
-import type { EngineName } from '../engine/engine.js';
-import { type BootstrapDisks, hasSmallRevisions, isDated, seedsClusterId } from './bootstrap-disks.js';
-import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
+import type { NodeId } from '../../raft/types.ts';
+import type { EngineName } from '../engine/engine.ts';
+import { type BootstrapDisks, hasSmallRevisions, isDated, seedsClusterId } from './bootstrap-disks.ts';
+import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.ts';
 
 /** The format version of the identity file. The database is versioned separately, in formats.ts. */
 const IDENTITY_FORMAT = 1;

@@ -1,6 +1,6 @@
 /** The identity file of a running member, whose content stays in memory so that a deleted or emptied file can be rewritten. */
-import { DataDirectoryError } from '../storage-errors.js';
-import { type IdentityFile, parseIdentity } from './identity.js';
+import { DataDirectoryError } from '../storage-errors.ts';
+import { type IdentityFile, parseIdentity } from './identity.ts';
 
 export class KeptIdentityFile implements IdentityFile {
   readonly #file: IdentityFile;

@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { replaceFile } from '#common/platform/replace-file.js';
+import { replaceFile } from '../../../common/platform/replace-file.ts';
 
 /** A file in the data directory. It is never written in another directory that has taken the path, such as a late mount. */
 export class OwnFile {

@@ -6,9 +6,9 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
-import { OwnFile } from './own-file.js';
+import type { Clock } from '../../lib/clock.ts';
+import type { Logger } from '../../lib/logger.ts';
+import { OwnFile } from './own-file.ts';
 
 const FILE_NAME = 'revision-times';
 const SAVED_LINE = /^saved (\d{1,15})\n/m;
@@ -23,14 +23,25 @@ export class RevisionTimesFile {
   #saving = Promise.resolve();
   #isSaving = false;
   #hasFailed = false;
+  readonly loaded: readonly RevisionTime[];
+  private readonly file: OwnFile;
+  private readonly heading: string;
+  private readonly logger: Logger;
+  private readonly clock: Pick<Clock, 'wallTime'>;
 
   private constructor(
-    readonly loaded: readonly RevisionTime[],
-    private readonly file: OwnFile,
-    private readonly heading: string,
-    private readonly logger: Logger,
-    private readonly clock: Pick<Clock, 'wallTime'>,
-  ) {}
+    loaded: readonly RevisionTime[],
+    file: OwnFile,
+    heading: string,
+    logger: Logger,
+    clock: Pick<Clock, 'wallTime'>,
+  ) {
+    this.loaded = loaded;
+    this.file = file;
+    this.heading = heading;
+    this.logger = logger;
+    this.clock = clock;
+  }
 
   static async open(
     dataDir: string,

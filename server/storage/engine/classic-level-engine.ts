@@ -4,14 +4,14 @@
  */
 import { mkdir } from 'node:fs/promises';
 import type { ClassicLevel, OpenOptions } from 'classic-level';
-import type { EngineBinding } from './engine-binding.js';
-import { EngineError, engineLimits } from './engine.js';
-import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange } from './engine.js';
-import { systemErrorCode } from '../files.js';
-import { FileBinding, OPEN_OPTIONS } from './file-binding.js';
-import { openUnlessHeld } from './files/lock-file.js';
-import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
-import { bytesOfOp, fillBatch, isOneSlice } from './slices.js';
+import type { EngineBinding } from './engine-binding.ts';
+import { EngineError, engineLimits } from './engine.ts';
+import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange } from './engine.ts';
+import { systemErrorCode } from '../files.ts';
+import { FileBinding, OPEN_OPTIONS } from './file-binding.ts';
+import { openUnlessHeld } from './files/lock-file.ts';
+import { type EngineOptions, GuardedEngine } from './guarded-engine.ts';
+import { bytesOfOp, fillBatch, isOneSlice } from './slices.ts';
 
 interface Database extends ClassicLevel<Buffer, Buffer> {
   /**

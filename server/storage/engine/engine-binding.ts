@@ -3,7 +3,7 @@
  * arguments, calls only while the binding is open, and keeps at most one write in flight. Every rejection is an
  * EngineError.
  */
-import type { Engine, EngineIterator, EngineOp, KeyRange } from './engine.js';
+import type { Engine, EngineIterator, EngineOp, KeyRange } from './engine.ts';
 
 export interface EngineBinding
   extends Pick<

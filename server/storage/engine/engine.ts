@@ -2,7 +2,7 @@
  * The Engine interface: an ordered key-value store with atomic batches. RocksDB, classic-level and the in-memory engine
  * of tests and the simulator implement it, and one contract suite runs against all of them.
  */
-import { CodedError } from '../coded-error.js';
+import { CodedError } from '../coded-error.ts';
 
 export type EngineOp =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }

@@ -1,7 +1,7 @@
-import { directoryBytes, isDenied } from '../files.js';
-import { type Damage, EngineError, type Pause } from './engine.js';
-import { EngineFiles } from './files/engine-files.js';
-import type { EngineOptions } from './guarded-engine.js';
+import { directoryBytes, isDenied } from '../files.ts';
+import { type Damage, EngineError, type Pause } from './engine.ts';
+import { EngineFiles } from './files/engine-files.ts';
+import type { EngineOptions } from './guarded-engine.ts';
 
 /** The options with which both RocksDB and LevelDB open their database. */
 export const OPEN_OPTIONS = {

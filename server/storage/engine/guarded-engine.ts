@@ -3,13 +3,13 @@
  * close, write garbage for a key that is not a Buffer, and treat an empty bound as no bound. The wrapper never
  * interprets keys or values and never retries.
  */
-import type { EngineBinding } from './engine-binding.js';
-import { EngineError, engineLimits } from './engine.js';
-import type { Damage, Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.js';
-import type { DiskCalls } from '../disk-calls.js';
-import { syncFolder } from '../files.js';
-import { repeatedOp } from './files/wal-sequence.js';
-import { asEngineError, WriteQueue } from './write-queue.js';
+import type { EngineBinding } from './engine-binding.ts';
+import { EngineError, engineLimits } from './engine.ts';
+import type { Damage, Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.ts';
+import type { DiskCalls } from '../disk-calls.ts';
+import { syncFolder } from '../files.ts';
+import { repeatedOp } from './files/wal-sequence.ts';
+import { asEngineError, WriteQueue } from './write-queue.ts';
 
 type Status = 'new' | 'opening' | 'open' | 'closed';
 

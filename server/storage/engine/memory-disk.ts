@@ -2,9 +2,9 @@
  * An in-memory disk for tests and the simulator. It tracks which batches were fsynced, so a simulated power failure
  * loses only what a real engine may lose: whole unsynced batches, newest first.
  */
-import { ownCopy } from '#common/own-copy.js';
-import { EngineError, type EngineOp } from './engine.js';
-import { SortedTable } from './sorted-table.js';
+import { ownCopy } from '../../../common/own-copy.ts';
+import { EngineError, type EngineOp } from './engine.ts';
+import { SortedTable } from './sorted-table.ts';
 
 type Batch = readonly EngineOp[];
 

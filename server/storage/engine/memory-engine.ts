@@ -1,9 +1,9 @@
 /** The engine of in-memory members (`quorate dev`, tests, the simulator), with the real validation and write queue. */
-import { byteStringFrom, bytesFrom, type ByteString } from '../../lib/bytes.js';
-import type { EngineBinding } from './engine-binding.js';
-import { type EngineIterator, engineLimits, type EngineOp, type KeyRange, type Pair } from './engine.js';
-import { GuardedEngine } from './guarded-engine.js';
-import { MemoryDisk, type MemoryDiskHooks } from './memory-disk.js';
+import { byteStringFrom, bytesFrom, type ByteString } from '../../lib/bytes.ts';
+import type { EngineBinding } from './engine-binding.ts';
+import { type EngineIterator, engineLimits, type EngineOp, type KeyRange, type Pair } from './engine.ts';
+import { GuardedEngine } from './guarded-engine.ts';
+import { MemoryDisk, type MemoryDiskHooks } from './memory-disk.ts';
 
 export class MemoryEngine extends GuardedEngine {
   readonly disk: MemoryDisk;

@@ -2,7 +2,7 @@
  * Deletes unreferenced key ranges in small batches, interleaved with the engine's other writes. The caller decides what
  * is garbage. A crash during the cleanup is harmless, because the next startup finds the leftovers.
  */
-import { EngineError, type Engine, type EngineOp, type KeyRange } from './engine.js';
+import { EngineError, type Engine, type EngineOp, type KeyRange } from './engine.ts';
 
 /** Keys deleted per batch. A batch of this size blocks the main thread for well under a millisecond. */
 const SLICE_KEYS = 500;

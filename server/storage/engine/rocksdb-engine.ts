@@ -5,14 +5,14 @@
  */
 import { mkdir } from 'node:fs/promises';
 import type { Database, Iterator as RocksdbIterator, OpenOptions } from 'rocksdb';
-import type { EngineBinding } from './engine-binding.js';
-import { EngineError, engineLimits } from './engine.js';
-import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange, Pair } from './engine.js';
-import { FileBinding, OPEN_OPTIONS } from './file-binding.js';
-import { openUnlessHeld } from './files/lock-file.js';
-import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
-import { loadedValue, storedValue } from './rocksdb-values.js';
-import { fillBatch } from './slices.js';
+import type { EngineBinding } from './engine-binding.ts';
+import { EngineError, engineLimits } from './engine.ts';
+import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange, Pair } from './engine.ts';
+import { FileBinding, OPEN_OPTIONS } from './file-binding.ts';
+import { openUnlessHeld } from './files/lock-file.ts';
+import { type EngineOptions, GuardedEngine } from './guarded-engine.ts';
+import { loadedValue, storedValue } from './rocksdb-values.ts';
+import { fillBatch } from './slices.ts';
 
 /** The memtable size. The default of 4 MiB stalls a busy member (batch p99 of 1.9 ms instead of 0.35 ms). */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;

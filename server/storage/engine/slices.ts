@@ -1,6 +1,6 @@
 /** Splits a large batch into slices, so that encoding it or passing it to an engine does not block the event loop. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { EngineOp, Pause } from './engine.js';
+import type { EngineOp, Pause } from './engine.ts';
 
 /** Limits on one slice of a large batch. A slice at either limit takes a few milliseconds to process. */
 const SLICE_ITEMS_MAX = 2_000;

@@ -1,7 +1,7 @@
 /** The sorted in-memory map behind a MemoryDisk. It never changes a value, so tables can share their values. */
-import { byteStringFrom, type ByteString } from '../../lib/bytes.js';
-import { SortedKeys } from '../../lib/sorted-keys.js';
-import type { EngineOp } from './engine.js';
+import { byteStringFrom, type ByteString } from '../../lib/bytes.ts';
+import { SortedKeys } from '../../lib/sorted-keys.ts';
+import type { EngineOp } from './engine.ts';
 
 export class SortedTable {
   readonly #values = new SortedKeys<Buffer>();

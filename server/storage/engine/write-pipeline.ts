@@ -1,5 +1,5 @@
 /** Pipelines unsynced bulk writes, so that the engine writes one batch while the caller prepares the next. */
-import type { Engine, EngineOp } from './engine.js';
+import type { Engine, EngineOp } from './engine.ts';
 
 export class WritePipeline {
   readonly #engine: Pick<Engine, 'write'>;

@@ -10,8 +10,8 @@
  *   U2 unsynced, fsynced  WAL: U1 [U1 U2]   if the first U1 is lost, the second one restores it
  *   S3 synced             WAL: ... [S3]     all earlier writes were durable before S3 was issued
  */
-import { isDiskFull } from '../files.js';
-import { EngineError, engineLimits, type EngineOp } from './engine.js';
+import { isDiskFull } from '../files.ts';
+import { EngineError, engineLimits, type EngineOp } from './engine.ts';
 
 type Batch = readonly EngineOp[];
 /**

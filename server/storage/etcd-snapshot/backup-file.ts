@@ -5,11 +5,11 @@
 import { createHash } from 'node:crypto';
 import { readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { describeArchive, HASH_BYTES, HEAD_BYTES, isBareDatabase } from '#common/backup-format.js';
-import { messageOf } from '../../lib/quorate-error.js';
-import { BackupError } from '../storage-errors.js';
-import { openMeta } from './bolt-page.js';
-import { BoltReader, type ReadAt } from './bolt-reader.js';
+import { describeArchive, HASH_BYTES, HEAD_BYTES, isBareDatabase } from '../../../common/backup-format.ts';
+import { messageOf } from '../../lib/quorate-error.ts';
+import { BackupError } from '../storage-errors.ts';
+import { openMeta } from './bolt-page.ts';
+import { BoltReader, type ReadAt } from './bolt-reader.ts';
 
 /** The database size is a multiple of this, so a remainder of 32 bytes shows that a checksum is appended. */
 const SECTOR_BYTES = 512;

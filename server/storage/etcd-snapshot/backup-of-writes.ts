@@ -1,10 +1,10 @@
 /** Builds a backup from records in memory, by encoding them as the engine would store them. */
-import { encodeApplied } from '../codec/codec.js';
-import { appliedSubkey } from '../codec/keys.js';
-import { stateOp, statePut } from '../codec/record-ops.js';
-import { type EngineIterator, engineLimits, type EngineOp, type Pair } from '../engine/engine.js';
-import type { BackupReader, StateInMemory } from '../member-store.js';
-import { openBackup } from './backup.js';
+import { encodeApplied } from '../codec/codec.ts';
+import { appliedSubkey } from '../codec/keys.ts';
+import { stateOp, statePut } from '../codec/record-ops.ts';
+import { type EngineIterator, engineLimits, type EngineOp, type Pair } from '../engine/engine.ts';
+import type { BackupReader, StateInMemory } from '../member-store.ts';
+import { openBackup } from './backup.ts';
 
 /** The reader holds no resource, so it need not be closed. */
 export function openBackupOfWrites(state: StateInMemory, clusterId: bigint): Promise<BackupReader> {

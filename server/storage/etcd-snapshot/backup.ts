@@ -2,22 +2,22 @@
  * Exports the replicated state in the format of `etcdctl snapshot save`, which etcd can restore. The file is written in
  * two passes, so the export reads two iterators over the same snapshot of the state.
  */
-import { formatId } from '#common/format.js';
-import { assert } from '#common/assert.js';
-import type { AuthRecord } from '../../state/model/auth-records.js';
-import type { GrantRecord } from '../../state/grant/grant-table.js';
-import type { SessionRecord } from '../../state/session/session-table.js';
-import { stateRange } from '../codec/keys.js';
-import type { Engine, EngineIterator, EngineName, Pause } from '../engine/engine.js';
-import type { BackupReader, StateRecords } from '../member-store.js';
-import type { DamageChecks } from '../read-guard.js';
-import { StateScan } from '../state-scan.js';
-import { boltFileOf, byKey, type Slices } from './bolt-file.js';
-import type { LeafElement } from './bolt-page.js';
-import type { BoltReader } from './bolt-reader.js';
-import { leaseElement, number64, packedElement, revisionKey, roleElement } from './etcd-records.js';
-import { settingElement, userElement } from './etcd-records.js';
-import { appliedElement, OWN_BUCKET, ownElement, userIdElement } from './own-state.js';
+import { formatId } from '../../../common/format.ts';
+import { assert } from '../../../common/assert.ts';
+import type { AuthRecord } from '../../state/model/auth-records.ts';
+import type { GrantRecord } from '../../state/grant/grant-table.ts';
+import type { SessionRecord } from '../../state/session/session-table.ts';
+import { stateRange } from '../codec/keys.ts';
+import type { Engine, EngineIterator, EngineName, Pause } from '../engine/engine.ts';
+import type { BackupReader, StateRecords } from '../member-store.ts';
+import type { DamageChecks } from '../read-guard.ts';
+import { StateScan } from '../state-scan.ts';
+import { boltFileOf, byKey, type Slices } from './bolt-file.ts';
+import type { LeafElement } from './bolt-page.ts';
+import type { BoltReader } from './bolt-reader.ts';
+import { leaseElement, number64, packedElement, revisionKey, roleElement } from './etcd-records.ts';
+import { settingElement, userElement } from './etcd-records.ts';
+import { appliedElement, OWN_BUCKET, ownElement, userIdElement } from './own-state.ts';
 
 const SLICE_RECORDS = 512;
 /** The key of the cluster ID in the `meta` bucket. Its value is text. */

@@ -3,9 +3,9 @@
  * twice: once to compute the layout and once to write it. They are not kept in memory.
  */
 import { createHash } from 'node:crypto';
-import { assert } from '#common/assert.js';
-import { bucketValue, type LeafElement, PAGE_BYTES, writeLeaf, writeMeta } from './bolt-page.js';
-import { type Allocate, BoltTree } from './bolt-tree.js';
+import { assert } from '../../../common/assert.ts';
+import { bucketValue, type LeafElement, PAGE_BYTES, writeLeaf, writeMeta } from './bolt-page.ts';
+import { type Allocate, BoltTree } from './bolt-tree.ts';
 
 /** The size of an output chunk. A larger page gets a chunk of its own. */
 const PIECE_BYTES = 512 * 1024;

@@ -7,7 +7,7 @@
  *
  * A position is the offset of the key from the start of its element.
  */
-import { BOLT_MAGIC } from '#common/backup-format.js';
+import { BOLT_MAGIC } from '../../../common/backup-format.ts';
 export const PAGE_BYTES = 4_096;
 export const HEADER_BYTES = 16;
 /** Leaf and branch elements have the same size. */

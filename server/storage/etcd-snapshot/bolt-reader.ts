@@ -2,9 +2,9 @@
  * Reads the buckets of a bbolt database. The file may be corrupt or malicious, so each page is validated before use. A
  * traversal visits each page at most once, so no file can cause an endless loop.
  */
-import { messageOf } from '../../lib/quorate-error.js';
-import { BackupError } from '../storage-errors.js';
-import { HEADER_BYTES, type LeafElement, type MetaPage, openMeta, openPage, type Page } from './bolt-page.js';
+import { messageOf } from '../../lib/quorate-error.ts';
+import { BackupError } from '../storage-errors.ts';
+import { HEADER_BYTES, type LeafElement, type MetaPage, openMeta, openPage, type Page } from './bolt-page.ts';
 
 /** Reads `bytes` bytes at `position`, or fewer at the end of the file. The result is valid until the next call. */
 export type ReadAt = (position: number, bytes: number) => Buffer;

@@ -5,9 +5,9 @@
  * etcd fails when it later modifies the file unless these invariants hold: a branch has at least two children, its keys
  * are the first keys of its children, and all leaves have the same depth.
  */
-import { assert } from '#common/assert.js';
-import { type BranchElement, ELEMENT_BYTES, HEADER_BYTES, type LeafElement } from './bolt-page.js';
-import { PAGE_BYTES, pagesOf, writeBranch, writeLeaf } from './bolt-page.js';
+import { assert } from '../../../common/assert.ts';
+import { type BranchElement, ELEMENT_BYTES, HEADER_BYTES, type LeafElement } from './bolt-page.ts';
+import { PAGE_BYTES, pagesOf, writeBranch, writeLeaf } from './bolt-page.ts';
 
 /** The maximum number of children of a branch page: one fewer than would fill the page with etcd's revision keys. */
 const CHILDREN_MAX = 119;

@@ -1,19 +1,19 @@
 /** Converts Quorate's records to and from the entries of etcd's bbolt buckets. Numbers in keys are big-endian. */
-import { KeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { Permission_Type, Role, User } from '@quorate/proto/etcd/permission.js';
-import { DeleteCause, EtcdDeletion, EtcdLease } from '@quorate/proto/quorate/internal/storage.js';
-import { bytesFrom, byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
-import { safeInteger } from '../../lib/integers.js';
-import { WireReader } from '../../lib/wire-reader.js';
-import { WireWriter } from '../../lib/wire-writer.js';
-import type { Right, RoleRecord, UserRecord } from '../../state/model/auth-records.js';
-import type { LeaseInfo, Revision } from '../../state/model/result.js';
-import { CRC_BYTES } from '../codec/record.js';
-import { causeCodes, decodeDeleteCause, keyValueFrom, keyValueToWire } from '../codec/revision-codec.js';
-import type { StoredRevision } from '../member-store.js';
-import { type PackedRevision, unpacked } from '../state-scan.js';
-import type { LeafElement } from './bolt-page.js';
-import { outageGraceOf } from '../../lib/outage-grace.js';
+import { KeyValue } from '../../../proto/gen/etcd/mvcc.ts';
+import { Permission_Type, Role, User } from '../../../proto/gen/etcd/permission.ts';
+import { DeleteCause, EtcdDeletion, EtcdLease } from '../../../proto/gen/quorate/internal/storage.ts';
+import { bytesFrom, byteStringFrom, compareByteStrings } from '../../lib/bytes.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import { WireReader } from '../../lib/wire-reader.ts';
+import { WireWriter } from '../../lib/wire-writer.ts';
+import type { Right, RoleRecord, UserRecord } from '../../state/model/auth-records.ts';
+import type { LeaseInfo, Revision } from '../../state/model/result.ts';
+import { CRC_BYTES } from '../codec/record.ts';
+import { causeCodes, decodeDeleteCause, keyValueFrom, keyValueToWire } from '../codec/revision-codec.ts';
+import type { StoredRevision } from '../member-store.ts';
+import { type PackedRevision, unpacked } from '../state-scan.ts';
+import type { LeafElement } from './bolt-page.ts';
+import { outageGraceOf } from '../../lib/outage-grace.ts';
 
 const REVISION_BYTES = 17;
 const SEPARATOR = 0x5f;

@@ -2,17 +2,17 @@
  * Stores the records that etcd has no equivalent for, such as held locks, in an extra bucket of the backup. etcd
  * ignores that bucket, so both systems can restore the same file.
  */
-import type { GrantRecord } from '../../state/grant/grant-table.js';
-import type { UserRecord } from '../../state/model/auth-records.js';
-import type { SessionRecord } from '../../state/session/session-table.js';
-import { decodeApplied, decodeRecord, encodeApplied } from '../codec/codec.js';
-import { appliedSubkey, stateSubkey, stateTable } from '../codec/keys.js';
-import { stateOp, statePut } from '../codec/record-ops.js';
-import { decodeAuthRecord, decodeGrantRecord, decodeSessionRecord, isGrantTable } from '../codec/state-records.js';
-import type { EngineOp } from '../engine/engine.js';
-import type { AppliedPoint } from '../member-store.js';
-import { type BoltReader, readAs } from './bolt-reader.js';
-import type { LeafElement } from './bolt-page.js';
+import type { GrantRecord } from '../../state/grant/grant-table.ts';
+import type { UserRecord } from '../../state/model/auth-records.ts';
+import type { SessionRecord } from '../../state/session/session-table.ts';
+import { decodeApplied, decodeRecord, encodeApplied } from '../codec/codec.ts';
+import { appliedSubkey, stateSubkey, stateTable } from '../codec/keys.ts';
+import { stateOp, statePut } from '../codec/record-ops.ts';
+import { decodeAuthRecord, decodeGrantRecord, decodeSessionRecord, isGrantTable } from '../codec/state-records.ts';
+import type { EngineOp } from '../engine/engine.ts';
+import type { AppliedPoint } from '../member-store.ts';
+import { type BoltReader, readAs } from './bolt-reader.ts';
+import type { LeafElement } from './bolt-page.ts';
 
 export const OWN_BUCKET = 'quorate';
 

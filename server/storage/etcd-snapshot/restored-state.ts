@@ -3,20 +3,20 @@
  * tokens that are newer than the backup. So the new cluster starts far above them, and treats all history as compacted.
  * Continuing from the last revision, with full history, is safe only if nothing was written after the backup.
  */
-import type { ByteString } from '../../lib/bytes.js';
-import { FEATURE_LEVEL } from '../../lib/feature-level.js';
-import { safeInteger } from '../../lib/integers.js';
-import { LargeMap } from '../../lib/large-map.js';
-import type { UserRecord } from '../../state/model/auth-records.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
-import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '../../state/model/result.js';
-import { bumpedCounter, counterWrites, NUMBER_MAX, RECOVERY_BUMP_MIN } from '../counter-bump.js';
-import { numberAt, smallRevisionOf } from '../data-dir/bootstrap-disks.js';
-import { BackupError } from '../storage-errors.js';
-import type { LeafElement } from './bolt-page.js';
-import { type BoltReader, readAs } from './bolt-reader.js';
-import { leaseFrom, revisionFrom, roleFrom, userFrom } from './etcd-records.js';
-import { formerUserIds, ownRecords } from './own-state.js';
+import type { ByteString } from '../../lib/bytes.ts';
+import { FEATURE_LEVEL } from '../../lib/feature-level.ts';
+import { safeInteger } from '../../lib/integers.ts';
+import { LargeMap } from '../../lib/large-map.ts';
+import type { UserRecord } from '../../state/model/auth-records.ts';
+import type { GrantEntry } from '../../state/model/grant-entry.ts';
+import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '../../state/model/result.ts';
+import { bumpedCounter, counterWrites, NUMBER_MAX, RECOVERY_BUMP_MIN } from '../counter-bump.ts';
+import { numberAt, smallRevisionOf } from '../data-dir/bootstrap-disks.ts';
+import { BackupError } from '../storage-errors.ts';
+import type { LeafElement } from './bolt-page.ts';
+import { type BoltReader, readAs } from './bolt-reader.ts';
+import { leaseFrom, revisionFrom, roleFrom, userFrom } from './etcd-records.ts';
+import { formerUserIds, ownRecords } from './own-state.ts';
 
 export interface RestoreOptions {
   /**

@@ -1,5 +1,5 @@
 /** Reads the member list in a snapshot of etcd. A backup of Quorate has none. */
-import { type BoltReader, readAs } from './bolt-reader.js';
+import { type BoltReader, readAs } from './bolt-reader.ts';
 
 export interface SourceMember {
   /** Empty if the member was added but has never started. */

@@ -7,8 +7,8 @@
  * The CRC covers the fields before it and the payload. Every length is bounds-checked before it is used.
  */
 import { crc32 } from 'node:zlib';
-import { RECORD_BYTES_MAX } from '../codec/record.js';
-import { SnapshotError } from '../storage-errors.js';
+import { RECORD_BYTES_MAX } from '../codec/record.ts';
+import { SnapshotError } from '../storage-errors.ts';
 
 /** A record chunk is sent once it reaches this size, so it exceeds it by at most one record. */
 export const CHUNK_BYTES_TARGET = 256 * 1024;

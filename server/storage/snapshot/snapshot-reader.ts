@@ -3,15 +3,15 @@
  * data and, as its first record, the last applied log index. So the snapshot's index always matches its content.
  */
 import { crc32 } from 'node:zlib';
-import type { SnapshotMeta } from '../../raft/types.js';
-import { decodeApplied, decodeRecord, encodeSnapshotHeader, encodeSnapshotTrailer } from '../codec/codec.js';
-import type { EngineIterator } from '../engine/engine.js';
-import { appliedSubkey, stateSubkey } from '../codec/keys.js';
-import type { AppliedPoint, SnapshotReader } from '../member-store.js';
-import { isIntact } from '../codec/record.js';
-import { formatAt } from '../formats.js';
-import { CHUNK_BYTES_TARGET, frameChunk, frameRecords, type SnapshotRecord } from './snapshot-frame.js';
-import { StorageCorruptionError } from '../storage-errors.js';
+import type { SnapshotMeta } from '../../raft/types.ts';
+import { decodeApplied, decodeRecord, encodeSnapshotHeader, encodeSnapshotTrailer } from '../codec/codec.ts';
+import type { EngineIterator } from '../engine/engine.ts';
+import { appliedSubkey, stateSubkey } from '../codec/keys.ts';
+import type { AppliedPoint, SnapshotReader } from '../member-store.ts';
+import { isIntact } from '../codec/record.ts';
+import { formatAt } from '../formats.ts';
+import { CHUNK_BYTES_TARGET, frameChunk, frameRecords, type SnapshotRecord } from './snapshot-frame.ts';
+import { StorageCorruptionError } from '../storage-errors.ts';
 
 const SLICE_ENTRIES = 512;
 

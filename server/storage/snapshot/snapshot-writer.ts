@@ -4,8 +4,8 @@
  * the result.
  */
 import { crc32 } from 'node:zlib';
-import { NewerReleaseError } from '../../lib/newer-release-error.js';
-import type { SnapshotMeta } from '../../raft/types.js';
+import { NewerReleaseError } from '../../lib/newer-release-error.ts';
+import type { SnapshotMeta } from '../../raft/types.ts';
 import {
   decodeApplied,
   decodeMark,
@@ -15,12 +15,12 @@ import {
   decodeSnapshotHeader,
   decodeSnapshotTrailer,
   type SnapshotHeader,
-} from '../codec/codec.js';
-import type { Engine, EngineOp } from '../engine/engine.js';
-import { WritePipeline } from '../engine/write-pipeline.js';
-import { appliedSubkey, compactedSubkey, stateKey, stateTable } from '../codec/keys.js';
-import type { AppliedPoint, SnapshotWriter } from '../member-store.js';
-import { CRC_BYTES } from '../codec/record.js';
+} from '../codec/codec.ts';
+import type { Engine, EngineOp } from '../engine/engine.ts';
+import { WritePipeline } from '../engine/write-pipeline.ts';
+import { appliedSubkey, compactedSubkey, stateKey, stateTable } from '../codec/keys.ts';
+import type { AppliedPoint, SnapshotWriter } from '../member-store.ts';
+import { CRC_BYTES } from '../codec/record.ts';
 import {
   decodeAlarmRecord,
   decodeAuthRecord,
@@ -29,12 +29,12 @@ import {
   isAuthTable,
   isGrantTable,
   isSessionTable,
-} from '../codec/state-records.js';
-import { SNAPSHOT_FORMAT } from '../formats.js';
-import { type Chunk, openChunk, openRecords, type SnapshotRecord } from './snapshot-frame.js';
-import { decodeLeaseRecord, decodeRevisionRecord } from '../state-scan.js';
-import type { StateHash } from '../state-hash.js';
-import { SnapshotError } from '../storage-errors.js';
+} from '../codec/state-records.ts';
+import { SNAPSHOT_FORMAT } from '../formats.ts';
+import { type Chunk, openChunk, openRecords, type SnapshotRecord } from './snapshot-frame.ts';
+import { decodeLeaseRecord, decodeRevisionRecord } from '../state-scan.ts';
+import type { StateHash } from '../state-hash.ts';
+import { SnapshotError } from '../storage-errors.ts';
 
 /** A complete, verified and durable snapshot that is ready to be installed. */
 export interface StagedSnapshot {

@@ -2,11 +2,11 @@
 import { createHash } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Client, connect, createAdmin } from '../../../client/index.js';
-import { createConfig } from '../../../server/config/config.js';
-import type { RunningServer } from '../../../server/host/running-server.js';
-import { startServer } from '../../../server/server.js';
-import { freePort } from '../../harness/ports.js';
+import { type Client, connect, createAdmin } from '../../../client/index.ts';
+import { createConfig } from '../../../server/config/config.ts';
+import type { RunningServer } from '../../../server/host/running-server.ts';
+import { startServer } from '../../../server/server.ts';
+import { freePort } from '../../harness/ports.ts';
 
 let server: RunningServer;
 let client: Client;

@@ -1,7 +1,7 @@
 /** Failover, retries, login and argument checks of the admin API, against scripted members on a simulated clock. */
-import { AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
-import { MemberListResponse } from '@quorate/proto/etcd/cluster.js';
-import { SnapshotResponse, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
+import { AuthenticateResponse } from '../../../proto/gen/etcd/auth.ts';
+import { MemberListResponse } from '../../../proto/gen/etcd/cluster.ts';
+import { SnapshotResponse, StatusResponse } from '../../../proto/gen/etcd/maintenance.ts';
 import { expect, it } from 'vitest';
 import {
   type AdminClient,
@@ -10,7 +10,7 @@ import {
   type Clock,
   type Connection,
   createAdmin,
-} from '../../../client/index.js';
+} from '../../../client/index.ts';
 
 interface Sent {
   readonly member: string;

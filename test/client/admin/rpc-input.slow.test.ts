@@ -1,8 +1,8 @@
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
+import { KVDefinition } from '../../../proto/gen/etcd/kv.ts';
+import { WatchDefinition } from '../../../proto/gen/etcd/watch.ts';
 import { expect, it } from 'vitest';
-import type { Client } from '../../../client/index.js';
-import { startCluster } from '../fixture.js';
+import type { Client } from '../../../client/index.ts';
+import { startCluster } from '../fixture.ts';
 
 it.each<[string, (rpc: Client['admin']['rpc']) => Promise<unknown>]>([
   ['must be one of range, ', (rpc) => rpc.read(KVDefinition, 'Range' as 'range', {})],

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { add, append, cmp, put } from '../../../client/index.js';
-import { asEtcd } from '../etcd-transport.js';
-import { errorOf, startWithClients } from '../fixture.js';
-import { connectCustom } from '../fixture-internals.js';
-import { SdkCluster, SLOW_TICKS } from '../sdk-cluster.js';
+import { add, append, cmp, put } from '../../../client/index.ts';
+import { asEtcd } from '../etcd-transport.ts';
+import { errorOf, startWithClients } from '../fixture.ts';
+import { connectCustom } from '../fixture-internals.ts';
+import { SdkCluster, SLOW_TICKS } from '../sdk-cluster.ts';
 
 describe.each(['Quorate', 'etcd'])('kv.add (atomic increment) on %s', (server) => {
   const open = async () => {

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { Requests } from '../../../client/api/requests.js';
-import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
-import { type Client, isLockLost, type LeaseId, leaseId, put, QuorateError } from '../../../client/index.js';
-import { systemRandom } from '../../../client/lib/random.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
-import { asEtcd } from '../etcd-transport.js';
-import { errorOf, startWithClients } from '../fixture.js';
-import { connectCustom } from '../fixture-internals.js';
+import { Requests } from '../../../client/api/requests.ts';
+import { ExpiringWrites } from '../../../client/calls/expiring-writes.ts';
+import { type Client, isLockLost, type LeaseId, leaseId, put, QuorateError } from '../../../client/index.ts';
+import { systemRandom } from '../../../client/lib/random.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
+import { asEtcd } from '../etcd-transport.ts';
+import { errorOf, startWithClients } from '../fixture.ts';
+import { connectCustom } from '../fixture-internals.ts';
 
 /** Sends a put with a TTL to a server that rejects it with LEASE_NOT_FOUND. */
 function putOnMissingLease(hasLaterWrite: boolean, detailOf: (lease: LeaseId) => string, timeToLive?: () => unknown) {

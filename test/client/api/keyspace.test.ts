@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { Keyspace, type KeyspaceOptions } from '../../../client/api/keyspace.js';
-import type { Kv } from '../../../client/api/kv.js';
-import type { StandardSchema } from '../../../client/api/standard-schema.js';
-import type { Watch, WatchBatch } from '../../../client/api/watch.js';
-import { revision } from '../../../client/core/ids.js';
-import { KeyValue } from '../../../client/wire/key-value.js';
+import { Keyspace, type KeyspaceOptions } from '../../../client/api/keyspace.ts';
+import type { Kv } from '../../../client/api/kv.ts';
+import type { StandardSchema } from '../../../client/api/standard-schema.ts';
+import type { Watch, WatchBatch } from '../../../client/api/watch.ts';
+import { revision } from '../../../client/core/ids.ts';
+import { KeyValue } from '../../../client/wire/key-value.ts';
 
 interface User {
   readonly name: string;

@@ -1,18 +1,18 @@
 /** Tests conditional writes against an in-process member. */
-import { RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { RangeRequest, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Kv } from '../../../client/api/kv.js';
-import { TxnReleases } from '../../../client/api/txn-releases.js';
-import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
-import { Requests } from '../../../client/api/requests.js';
-import { QuorateError } from '../../../client/core/quorate-error.js';
-import { type Client, connect, del, get, type Sort, type StandardSchema } from '../../../client/index.js';
-import { systemClock } from '../../../client/lib/clock.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { systemRandom } from '../../../client/lib/random.js';
-import { ResponseReader } from '../../../client/wire/response-reader.js';
-import type { Request } from '../../../client/wire/request.js';
-import { type RunningServer, startServer } from '../../../server/index.js';
+import { Kv } from '../../../client/api/kv.ts';
+import { TxnReleases } from '../../../client/api/txn-releases.ts';
+import { ExpiringWrites } from '../../../client/calls/expiring-writes.ts';
+import { Requests } from '../../../client/api/requests.ts';
+import { QuorateError } from '../../../client/core/quorate-error.ts';
+import { type Client, connect, del, get, type Sort, type StandardSchema } from '../../../client/index.ts';
+import { systemClock } from '../../../client/lib/clock.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { systemRandom } from '../../../client/lib/random.ts';
+import { ResponseReader } from '../../../client/wire/response-reader.ts';
+import type { Request } from '../../../client/wire/request.ts';
+import { type RunningServer, startServer } from '../../../server/index.ts';
 
 const text: StandardSchema<string> = {
   '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value: String(value) }) },

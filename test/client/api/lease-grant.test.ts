@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ROUND_TRIP_MS, startSlowNetwork } from '../slow-network.js';
+import { ROUND_TRIP_MS, startSlowNetwork } from '../slow-network.ts';
 
 it('client.lease.grant counts the TTL from its request, not from the response', async () => {
   const network = await startSlowNetwork(false);

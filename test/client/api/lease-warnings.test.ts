@@ -1,11 +1,11 @@
 /** Tests the process warnings that a client without a logger emits about its leases. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { createWarningLogger } from '../../../client/lib/logger.js';
-import { startCluster } from '../fixture.js';
-import { connectSettings } from '../fixture-internals.js';
-import { allowWarnings } from '../../harness/warnings.js';
+import { connect } from '../../../client/index.ts';
+import { createWarningLogger } from '../../../client/lib/logger.ts';
+import { startCluster } from '../fixture.ts';
+import { connectSettings } from '../fixture-internals.ts';
+import { allowWarnings } from '../../harness/warnings.ts';
 
 allowWarnings(/lease \w+ is lost/, /warning \d+/);
 

@@ -1,8 +1,8 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, cmp, connect, del, get, put } from '../../../client/index.js';
-import { DISTINCT_WARNINGS_MAX, silentLogger } from '../../../client/lib/logger.js';
-import { type RunningServer, startServer } from '../../../server/index.js';
+import { type Client, cmp, connect, del, get, put } from '../../../client/index.ts';
+import { DISTINCT_WARNINGS_MAX, silentLogger } from '../../../client/lib/logger.ts';
+import { type RunningServer, startServer } from '../../../server/index.ts';
 
 let server: RunningServer;
 let client: Client;

@@ -1,8 +1,8 @@
 /** Tests how SDK objects look when they are printed or serialized as JSON. */
 import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect, type Observation, QuorateError, type WatchBatch } from '../../../client/index.js';
-import { type RunningServer, startServer } from '../../../server/index.js';
+import { type Client, connect, type Observation, QuorateError, type WatchBatch } from '../../../client/index.ts';
+import { type RunningServer, startServer } from '../../../server/index.ts';
 
 const inJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../fixture.js';
-import { connectCustom, leaderOf } from '../fixture-internals.js';
+import { startCluster } from '../fixture.ts';
+import { connectCustom, leaderOf } from '../fixture-internals.ts';
 
 it('lease.grant revokes the new lease when it rejects with LEASE_AT_RISK after a clock jump', async () => {
   const cluster = await startCluster({ members: 3, seed: 3 });

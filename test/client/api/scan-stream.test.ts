@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { Client, KeyValue } from '../../../client/index.js';
-import type { Transport } from '../../../client/transport/transport.js';
-import { put, txn } from '../../server/node/requests.js';
-import { SdkCluster, SLOW_TICKS } from '../sdk-cluster.js';
+import type { Client, KeyValue } from '../../../client/index.ts';
+import type { Transport } from '../../../client/transport/transport.ts';
+import { put, txn } from '../../server/node/requests.ts';
+import { SdkCluster, SLOW_TICKS } from '../sdk-cluster.ts';
 
 const KEYS = Array.from({ length: 10_001 }, (_, n) => `k${String(n).padStart(5, '0')}`);
 const PAGES = 11;

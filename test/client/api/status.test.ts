@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Status, StatusEmitter } from '../../../client/api/status.js';
+import { type Status, StatusEmitter } from '../../../client/api/status.ts';
 
 const connected = (member: string): Status => ({ kind: 'connected', member });
 

@@ -1,17 +1,17 @@
 /** Compile-time tests of the transaction and keyspace types. They need no cluster. */
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import type { Client } from '../../../client/client.js';
-import type { Entry } from '../../../client/api/keyspace.js';
-import type { StandardSchema } from '../../../client/api/standard-schema.js';
-import { cmp, del, get, Op, put, Txn } from '../../../client/api/txn.js';
-import { Requests } from '../../../client/api/requests.js';
-import { TxnReleases } from '../../../client/api/txn-releases.js';
-import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
-import { systemClock } from '../../../client/lib/clock.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { systemRandom } from '../../../client/lib/random.js';
-import type { KeyValue } from '../../../client/wire/key-value.js';
-import type { DeleteResult, PutResult, RangeResult } from '../../../client/wire/kv-responses.js';
+import type { Client } from '../../../client/client.ts';
+import type { Entry } from '../../../client/api/keyspace.ts';
+import type { StandardSchema } from '../../../client/api/standard-schema.ts';
+import { cmp, del, get, Op, put, Txn } from '../../../client/api/txn.ts';
+import { Requests } from '../../../client/api/requests.ts';
+import { TxnReleases } from '../../../client/api/txn-releases.ts';
+import { ExpiringWrites } from '../../../client/calls/expiring-writes.ts';
+import { systemClock } from '../../../client/lib/clock.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { systemRandom } from '../../../client/lib/random.ts';
+import type { KeyValue } from '../../../client/wire/key-value.ts';
+import type { DeleteResult, PutResult, RangeResult } from '../../../client/wire/kv-responses.ts';
 
 const failingCaller = {
   call: () => Promise.reject(new Error('nobody')),

@@ -1,7 +1,7 @@
 /** Tests concurrent updates of one key by real clients on a virtual clock. */
 import { describe, expect, it } from 'vitest';
-import type { KeyValue } from '../../../client/index.js';
-import { startWithClients } from '../fixture.js';
+import type { KeyValue } from '../../../client/index.ts';
+import { startWithClients } from '../fixture.ts';
 
 const addOne = (current: KeyValue | null): string => String(Number(current?.text() ?? 0) + 1);
 

@@ -1,8 +1,8 @@
 /** Tests which writes a watch delivers if they happen between `client.watch()` and the creation of its watcher. */
 import { describe, expect, it } from 'vitest';
-import { type Client, cmp, del, put, type Watch } from '../../../client/index.js';
-import type { TestCluster } from '../../../testing/index.js';
-import { errorOf, startWithClients } from '../fixture.js';
+import { type Client, cmp, del, put, type Watch } from '../../../client/index.ts';
+import type { TestCluster } from '../../../testing/index.ts';
+import { errorOf, startWithClients } from '../fixture.ts';
 
 /** Returns the kinds of the batches and the values of the events, up to the value `last`. */
 async function collect(watch: Watch): Promise<string[]> {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { Watch, type WatchBatch, type WatchOptions } from '../../../client/api/watch.js';
-import type { WatchNotification } from '../../../client/calls/stream/watch-feed.js';
-import { type Revision, revision } from '../../../client/core/ids.js';
-import { QuorateError } from '../../../client/core/quorate-error.js';
-import type { KeyRange } from '../../../client/wire/key-range.js';
-import { KeyValue } from '../../../client/wire/key-value.js';
-import type { RangeResult } from '../../../client/wire/kv-responses.js';
+import { Watch, type WatchBatch, type WatchOptions } from '../../../client/api/watch.ts';
+import type { WatchNotification } from '../../../client/calls/stream/watch-feed.ts';
+import { type Revision, revision } from '../../../client/core/ids.ts';
+import { QuorateError } from '../../../client/core/quorate-error.ts';
+import type { KeyRange } from '../../../client/wire/key-range.ts';
+import { KeyValue } from '../../../client/wire/key-value.ts';
+import type { RangeResult } from '../../../client/wire/kv-responses.ts';
 
 const kv = (key: string, at = 1): KeyValue =>
   new KeyValue(Buffer.from(key), new Uint8Array(0), revision(at), revision(at), 1, undefined);
@@ -36,12 +36,14 @@ class Setup {
   readonly pauses: number[] = [];
   ended = 0;
   isOver = false;
+  readonly sources: readonly (readonly WatchNotification[])[];
+  readonly pages: readonly (RangeResult | QuorateError)[];
 
   /** Takes the notifications of each successive event stream, and the pages that successive reads return. */
-  constructor(
-    readonly sources: readonly (readonly WatchNotification[])[],
-    readonly pages: readonly (RangeResult | QuorateError)[] = [],
-  ) {}
+  constructor(sources: readonly (readonly WatchNotification[])[], pages: readonly (RangeResult | QuorateError)[] = []) {
+    this.sources = sources;
+    this.pages = pages;
+  }
 
   watch(options: WatchOptions, range: KeyRange = { prefix: '' }): Watch {
     return new Watch(range, options, {

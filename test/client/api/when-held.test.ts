@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { whenHeld } from '../../../client/index.js';
+import { whenHeld } from '../../../client/index.ts';
 
 describe('whenHeld', () => {
   it.each([null, 'name', {}, { assertHeld() {} }, Promise.resolve()])('rejects the owner %o', async (owner) => {

@@ -1,11 +1,11 @@
 /** Tests the calls that a new user writes without the manual. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { connect, createAdmin } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { MemoryTransport } from '../../../client/transport/memory-transport.js';
-import { startServer } from '../../../server/index.js';
-import { startCluster, startWithClients } from '../fixture.js';
+import { connect, createAdmin } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { MemoryTransport } from '../../../client/transport/memory-transport.ts';
+import { startServer } from '../../../server/index.ts';
+import { startCluster, startWithClients } from '../fixture.ts';
 
 describe('options as the only argument', () => {
   async function serve() {

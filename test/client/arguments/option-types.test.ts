@@ -1,6 +1,6 @@
 /** A compile-time test: TypeScript rejects a lock, term, job, item, lease or function as the options of a method. */
 import { expectTypeOf, it } from 'vitest';
-import type * as sdk from '../../../client/index.js';
+import type * as sdk from '../../../client/index.ts';
 
 type Handle = sdk.Grant | sdk.Term | sdk.CronRun | sdk.Job<number> | sdk.Lease | (() => void);
 type Accepted<Given, Options> = Given extends Options ? Given : never;

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 
 const root = resolve(import.meta.dirname, '../../../client');
-const REEXPORT = /^export (?:type )?\{([^}]*)\} from '(\..*)\.js';/gm;
+const REEXPORT = /^export (?:type )?\{([^}]*)\} from '(\..*)\.ts';/gm;
 const METHOD = /^(?: {2}\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\n)? {2}(?:static |async )*\*?(\w+)(?:<|\((?!\)))/gm;
 
 function methodsOf(name: string, source: string): string[] {

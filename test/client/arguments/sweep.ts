@@ -1,7 +1,7 @@
 /** Repeats valid calls with one wrong argument, field or item at a time, in virtual time. */
-import { silentLogger } from '../../../client/lib/logger.js';
-import type { TestCluster } from '../../../testing/index.js';
-import { type Context, FIRST_USES, type Subject } from './valid-calls.js';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import type { TestCluster } from '../../../testing/index.ts';
+import { type Context, FIRST_USES, type Subject } from './valid-calls.ts';
 
 /** A missing or swapped argument, an unset variable, a forgotten `await`, and a function that was not called. */
 const WRONG: Readonly<Record<string, unknown>> = {

@@ -2,16 +2,16 @@
 import { metrics, trace } from '@opentelemetry/api';
 import Fastify from 'fastify';
 import { z } from 'zod';
-import { clusterCron } from '../../../client/cron-index.js';
-import * as sdk from '../../../client/index.js';
-import { fastifyQuorate } from '../../../client/integrations/fastify/index.js';
-import * as fence from '../../../client/integrations/fence/index.js';
-import * as nest from '../../../client/integrations/nestjs/index.js';
-import { instrument } from '../../../client/integrations/otel/index.js';
-import * as stores from '../../../client/integrations/rate-limit/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { deploy, explore, type TestCluster, testCluster, trackCalls } from '../../../testing/index.js';
+import { clusterCron } from '../../../client/cron-index.ts';
+import * as sdk from '../../../client/index.ts';
+import { fastifyQuorate } from '../../../client/integrations/fastify/index.ts';
+import * as fence from '../../../client/integrations/fence/index.ts';
+import * as nest from '../../../client/integrations/nestjs/index.ts';
+import { instrument } from '../../../client/integrations/otel/index.ts';
+import * as stores from '../../../client/integrations/rate-limit/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { KVDefinition } from '../../../proto/gen/etcd/kv.ts';
+import { deploy, explore, type TestCluster, testCluster, trackCalls } from '../../../testing/index.ts';
 
 export interface Context {
   readonly cluster: TestCluster;

@@ -1,13 +1,13 @@
 /** Tests that every public function and method refuses wrong options, and never with an error of the JavaScript engine. */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { GrpcTransport } from '../../../client/index.js';
-import { MemoryTransport } from '../../../client/transport/memory-transport.js';
-import { type RunningServer, startServer } from '../../../server/index.js';
-import { allowWarnings } from '../../harness/warnings.js';
-import { startCluster } from '../fixture.js';
-import { publicApi } from './public-api.js';
-import { type Change, contextOf, isInternal, isLiteral, sweep, wrongValues } from './sweep.js';
-import { type Context, SUBJECTS } from './valid-calls.js';
+import { GrpcTransport } from '../../../client/index.ts';
+import { MemoryTransport } from '../../../client/transport/memory-transport.ts';
+import { type RunningServer, startServer } from '../../../server/index.ts';
+import { allowWarnings } from '../../harness/warnings.ts';
+import { startCluster } from '../fixture.ts';
+import { publicApi } from './public-api.ts';
+import { type Change, contextOf, isInternal, isLiteral, sweep, wrongValues } from './sweep.ts';
+import { type Context, SUBJECTS } from './valid-calls.ts';
 
 /** Only a custom transport calls these, with the SDK's own values. */
 const FOR_TRANSPORTS = ['functions.callError', 'GrpcTransport.connect'];

@@ -1,12 +1,12 @@
-import { AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
+import { AuthenticateResponse } from '../../../proto/gen/etcd/auth.ts';
 import { expect, it } from 'vitest';
-import { Authenticator } from '../../../client/calls/authenticator.js';
-import { CredentialSource, type Credentials } from '../../../client/calls/credentials.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { ConnectionManager } from '../../../client/calls/failover/connection-manager.js';
-import { MemberRotation } from '../../../client/core/member-rotation.js';
-import type { CallStatus, Connection } from '../../../client/transport/transport.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
+import { Authenticator } from '../../../client/calls/authenticator.ts';
+import { CredentialSource, type Credentials } from '../../../client/calls/credentials.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { ConnectionManager } from '../../../client/calls/failover/connection-manager.ts';
+import { MemberRotation } from '../../../client/core/member-rotation.ts';
+import type { CallStatus, Connection } from '../../../client/transport/transport.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 

@@ -1,10 +1,10 @@
 /** Tests the timing of the cluster guard and the outcomes of guarded calls, with fake members on a virtual clock. */
-import { StatusResponse } from '@quorate/proto/etcd/maintenance.js';
+import { StatusResponse } from '../../../proto/gen/etcd/maintenance.ts';
 import { expect, it } from 'vitest';
-import { type CallStatus, type Client, connect, type Connection } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
-import { asEtcd } from '../etcd-transport.js';
+import { type CallStatus, type Client, connect, type Connection } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
+import { asEtcd } from '../etcd-transport.ts';
 
 interface FakeMember {
   readonly clusterId?: bigint;

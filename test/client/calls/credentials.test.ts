@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { CredentialSource } from '../../../client/calls/credentials.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
+import { CredentialSource } from '../../../client/calls/credentials.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
 
 it('the client warns of a login with the previous password, but not of one that succeeds on two connections', () => {
   const warnings: string[] = [];

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { History } from '../../../client/calls/history.js';
-import { type Revision, revision } from '../../../client/core/ids.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
+import { History } from '../../../client/calls/history.ts';
+import { type Revision, revision } from '../../../client/core/ids.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
 
 it('the SDK does not mistake an outdated response for a rollback of the cluster revision, and queries again', async () => {
   const events: string[] = [];

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { KeyedQueue } from '../../../client/calls/keyed-queue.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
+import { KeyedQueue } from '../../../client/calls/keyed-queue.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
 
 const noTimeout = { timeout: Infinity };
 

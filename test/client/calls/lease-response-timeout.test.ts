@@ -1,12 +1,12 @@
 /** Tests lease renewal with slow or hanging members: no lease is lost while some member can renew it in time. */
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../proto/gen/etcd/lease.ts';
 import { describe, expect, it } from 'vitest';
-import { noTokens } from '../../../client/calls/authenticator.js';
-import { momentOf } from '../../../client/core/lease-deadline.js';
-import { LeaseKeeper } from '../../../client/calls/stream/lease-keeper.js';
-import { leaseIdFrom } from '../../../client/core/ids.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
-import { ScriptedMembers, type ScriptedStream } from '../scripted-streams.js';
+import { noTokens } from '../../../client/calls/authenticator.ts';
+import { momentOf } from '../../../client/core/lease-deadline.ts';
+import { LeaseKeeper } from '../../../client/calls/stream/lease-keeper.ts';
+import { leaseIdFrom } from '../../../client/core/ids.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
+import { ScriptedMembers, type ScriptedStream } from '../scripted-streams.ts';
 
 const STEP_MS = 5;
 

@@ -1,8 +1,8 @@
-import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
+import { HeartbeatFrame, ServingState } from '../../../proto/gen/quorate/v1/heartbeat.ts';
 import { describe, expect, it } from 'vitest';
-import { Link } from '../../../client/calls/failover/link.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
-import { ScriptedMembers } from '../scripted-streams.js';
+import { Link } from '../../../client/calls/failover/link.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
+import { ScriptedMembers } from '../scripted-streams.ts';
 
 function open(intervalMs = 250) {
   const clock = new VirtualClock();

@@ -1,15 +1,15 @@
 /** A connected client beside other clusters, in virtual time. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { TokenMonitor } from '../../../client/core/token-monitor.js';
-import { type ConnectOptions, connect, createAdmin, createClient, type Transport } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { successorId } from '../../../common/cluster-lineage.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import { withSeededIds } from '../../../testing/virtual/draws.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
-import { asEtcd } from '../etcd-transport.js';
-import { SdkCluster } from '../sdk-cluster.js';
+import { TokenMonitor } from '../../../client/core/token-monitor.ts';
+import { type ConnectOptions, connect, createAdmin, createClient, type Transport } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { successorId } from '../../../common/cluster-lineage.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { withSeededIds } from '../../../testing/virtual/draws.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
+import { asEtcd } from '../etcd-transport.ts';
+import { SdkCluster } from '../sdk-cluster.ts';
 
 const OWN = 5n;
 const MEMBERS = ['m1:1', 'm2:1', 'm3:1'];

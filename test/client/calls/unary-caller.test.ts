@@ -1,17 +1,17 @@
-import { PutResponse, RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { PutResponse, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
 import { describe, expect, it } from 'vitest';
-import type { CallerEvent, CallerStats, CallOptions } from '../../../client/calls/caller.js';
-import { History } from '../../../client/calls/history.js';
-import { UnaryCaller } from '../../../client/calls/unary-caller.js';
-import { LoadControl } from '../../../client/core/load-control.js';
-import { MemberRotation } from '../../../client/core/member-rotation.js';
-import { isQuorateError, type QuorateError } from '../../../client/core/quorate-error.js';
-import type { CallStatus, Connection, Stream, UnaryDone, UnaryOptions } from '../../../client/transport/transport.js';
-import { ByteWriter } from '../../../client/wire/byte-writer.js';
-import type { KeyValue } from '../../../client/wire/key-value.js';
-import { type PutResult, readOne, readPut } from '../../../client/wire/kv-responses.js';
-import { writePutRequest, writeRangeRequest } from '../../../client/wire/kv-requests.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
+import type { CallerEvent, CallerStats, CallOptions } from '../../../client/calls/caller.ts';
+import { History } from '../../../client/calls/history.ts';
+import { UnaryCaller } from '../../../client/calls/unary-caller.ts';
+import { LoadControl } from '../../../client/core/load-control.ts';
+import { MemberRotation } from '../../../client/core/member-rotation.ts';
+import { isQuorateError, type QuorateError } from '../../../client/core/quorate-error.ts';
+import type { CallStatus, Connection, Stream, UnaryDone, UnaryOptions } from '../../../client/transport/transport.ts';
+import { ByteWriter } from '../../../client/wire/byte-writer.ts';
+import type { KeyValue } from '../../../client/wire/key-value.ts';
+import { type PutResult, readOne, readPut } from '../../../client/wire/kv-responses.ts';
+import { writePutRequest, writeRangeRequest } from '../../../client/wire/kv-requests.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
 
 const writer = new ByteWriter();
 const putAnswer = PutResponse.encode(PutResponse.fromPartial({ header: { revision: 7n } })).finish();
@@ -290,7 +290,7 @@ describe("UnaryCaller (the SDK's unary etcd RPCs)", () => {
   });
 
   it('rejects with the login error if the token refresh fails', async () => {
-    const { QuorateError: Refused } = await import('../../../client/core/quorate-error.js');
+    const { QuorateError: Refused } = await import('../../../client/core/quorate-error.ts');
     const setup = new Setup(status('UNAUTHENTICATED', 'etcdserver: invalid auth token'));
     setup.refresh = () => Promise.reject(new Refused('AUTHENTICATION_FAILED'));
     expect(await failureOf(setup, setup.put())).toMatchObject({ code: 'AUTHENTICATION_FAILED', outcome: 'notApplied' });

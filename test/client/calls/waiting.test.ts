@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { expect, it, vi } from 'vitest';
-import { orAborted } from '../../../client/calls/waiting.js';
+import { orAborted } from '../../../client/calls/waiting.ts';
 
 it('orAborted (an abortable wait for a promise) does not leak one promise handler per aborted wait', async () => {
   const pending = new Promise<never>(() => undefined);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { backoffDelayMs } from '../../../client/core/backoff.js';
+import { backoffDelayMs } from '../../../client/core/backoff.ts';
 
 const lowest = { below: () => 0 };
 const highest = { below: (bound: number) => bound - 1 };

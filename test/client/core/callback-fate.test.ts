@@ -1,6 +1,6 @@
 /** Enumerates the state machine of a callback: every policy, every reachable state and every event. */
 import { describe, expect, it } from 'vitest';
-import { type CallbackEvent, type Phase, POLICIES, type Policy, step } from '../../../client/core/callback-fate.js';
+import { type CallbackEvent, type Phase, POLICIES, type Policy, step } from '../../../client/core/callback-fate.ts';
 
 const SETTLING: readonly CallbackEvent[] = ['return', 'earlyReturn', 'throw'];
 const EVENTS: readonly CallbackEvent[] = [

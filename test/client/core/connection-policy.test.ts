@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { type ConnectionFacts, ConnectionPolicy } from '../../../client/core/connection-policy.js';
-import type { MemberRotation } from '../../../client/core/member-rotation.js';
+import { type ConnectionFacts, ConnectionPolicy } from '../../../client/core/connection-policy.ts';
+import type { MemberRotation } from '../../../client/core/member-rotation.ts';
 
 it('a search that restarts dials every address in turn, even if all of them have links', () => {
   const configured = ['m1', 'm2', 'm3', 'm4', 'm5'];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { DeadlineWheel, SLOT_MS, WheelEntry } from '../../../client/core/deadline-wheel.js';
-import { seededRandom } from '../../../server/lib/random.js';
+import { DeadlineWheel, SLOT_MS, WheelEntry } from '../../../client/core/deadline-wheel.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
 
 function entryAt(deadlineAt: number): WheelEntry {
   const entry = new WheelEntry();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { addressOf, parseEndpoints } from '../../../common/endpoints.js';
-import { invalidArgument } from '../../../client/core/quorate-error.js';
+import { addressOf, parseEndpoints } from '../../../common/endpoints.ts';
+import { invalidArgument } from '../../../client/core/quorate-error.ts';
 
 describe('endpoint parsing', () => {
   it.each([

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { environmentSettings } from '../../../client/core/environment.js';
+import { environmentSettings } from '../../../client/core/environment.ts';
 
 describe('client settings from environment variables', () => {
   it.each([

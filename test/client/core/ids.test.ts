@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { leaseId, leaseIdFrom, leaseIdNumber, revision } from '../../../client/core/ids.js';
+import { leaseId, leaseIdFrom, leaseIdNumber, revision } from '../../../client/core/ids.ts';
 
 describe('lease IDs and revisions', () => {
   it.each([1n, 2n ** 53n - 1n, 2n ** 53n + 1n, 2n ** 63n - 1n, -1n, -(2n ** 63n)])(

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { LeaseBinding } from '../../../client/core/lease-binding.js';
+import { LeaseBinding } from '../../../client/core/lease-binding.ts';
 
 const [MAIN, SPARE] = [{}, {}];
 const BOTH = [MAIN, SPARE];

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { LeaseDeadline, type Moment } from '../../../client/core/lease-deadline.js';
+import { LeaseDeadline, type Moment } from '../../../client/core/lease-deadline.ts';
 
 /** Returns a moment whose wall clock is ahead by `slept`, the time for which the machine was suspended. */
 const at = (now: number, slept = 0): Moment => ({ now, wall: 1_000_000 + now + slept });

@@ -3,12 +3,12 @@
  * QUORATE_SHEDDING_SEEDS sets the number of seeds.
  */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { LoadControl } from '../../../client/core/load-control.js';
-import type { Client } from '../../../client/index.js';
-import { between, pick, streamOf } from '../../../testing/virtual/draws.js';
-import { Bottleneck } from '../bottleneck.js';
-import { advanceExactly } from '../fixture-internals.js';
-import { startCluster } from '../fixture.js';
+import { LoadControl } from '../../../client/core/load-control.ts';
+import type { Client } from '../../../client/index.ts';
+import { between, pick, streamOf } from '../../../testing/virtual/draws.ts';
+import { Bottleneck } from '../bottleneck.ts';
+import { advanceExactly } from '../fixture-internals.ts';
+import { startCluster } from '../fixture.ts';
 
 const SEEDS = Number(process.env['QUORATE_SHEDDING_SEEDS'] ?? 20);
 const TICK_MS = 20;

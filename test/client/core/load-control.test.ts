@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { LoadControl } from '../../../client/core/load-control.js';
+import { LoadControl } from '../../../client/core/load-control.ts';
 
 /** Plays samples of 200 responses, each of which leaves a backlog of writes. The capacity is 4 requests per millisecond. */
 function play(...samples: { backlog: number; ms?: number }[]) {

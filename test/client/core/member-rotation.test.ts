@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { MemberRotation } from '../../../client/core/member-rotation.js';
+import { MemberRotation } from '../../../client/core/member-rotation.ts';
 
 const first = { below: () => 0 };
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { MemberTime } from '../../../client/core/member-time.js';
+import { MemberTime } from '../../../client/core/member-time.ts';
 
 const noon = Date.UTC(2026, 0, 1, 12);
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type AttemptEnd, NOTHING_SENT, type Outcome, outcomeAfter } from '../../../client/core/outcome.js';
+import { type AttemptEnd, NOTHING_SENT, type Outcome, outcomeAfter } from '../../../client/core/outcome.ts';
 
 const afterAll = (ends: readonly AttemptEnd[]): Outcome => ends.reduce(outcomeAfter, NOTHING_SENT);
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { errorCodes, knownCode } from '../../../client/core/error-code.js';
-import { isQuorateError, QuorateError } from '../../../client/core/quorate-error.js';
-import { wireErrors } from '../../../server/rpc/call/errors.js';
+import { errorCodes, knownCode } from '../../../client/core/error-code.ts';
+import { isQuorateError, QuorateError } from '../../../client/core/quorate-error.ts';
+import { wireErrors } from '../../../server/rpc/call/errors.ts';
 
 describe('QuorateError', () => {
   it('derives `outcome` and `retryable` from its code', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { RetryAfterError, retryAfterMsOf } from '../../../client/core/retry-after.js';
+import { RetryAfterError, retryAfterMsOf } from '../../../client/core/retry-after.ts';
 
 describe('RetryAfterError', () => {
   it('has the message of its cause', () => {
@@ -21,7 +21,7 @@ describe('RetryAfterError', () => {
 
   it('is recognized as a cause, and from another copy of the package', async () => {
     vi.resetModules();
-    const copy = await import('../../../client/core/retry-after.js');
+    const copy = await import('../../../client/core/retry-after.ts');
     expect(copy.RetryAfterError).not.toBe(RetryAfterError);
     expect(retryAfterMsOf(new Error('wrapped', { cause: new copy.RetryAfterError(7) }))).toBe(7);
     expect(retryAfterMsOf(Object.assign(new Error('other'), { name: 'RetryAfterError', ms: 7 }))).toBeUndefined();

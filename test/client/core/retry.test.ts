@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { BACKOFF_CAP_MS, backoffMs } from '../../../client/core/backoff.js';
-import { RetryBudget } from '../../../client/core/retry-budget.js';
+import { BACKOFF_CAP_MS, backoffMs } from '../../../client/core/backoff.ts';
+import { RetryBudget } from '../../../client/core/retry-budget.ts';
 
 describe('the jittered exponential retry backoff', () => {
   it.each([

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SequenceWindow } from '../../../client/core/sequence-window.js';
-import { seededRandom } from '../../../server/lib/random.js';
+import { SequenceWindow } from '../../../client/core/sequence-window.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
 
 describe('SequenceWindow (sequence numbers of in-flight writes)', () => {
   it('reports the highest sequence number up to which all writes have completed', () => {

@@ -3,10 +3,10 @@
  * reordered writes. No write may be applied twice, and every reported outcome must be correct.
  */
 import { describe, expect, it } from 'vitest';
-import type { Outcome } from '../../../client/core/outcome.js';
-import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/session-ledger.js';
-import { type Random, seededRandom } from '../../../server/lib/random.js';
-import { runs } from '../../harness/seed.js';
+import type { Outcome } from '../../../client/core/outcome.ts';
+import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/session-ledger.ts';
+import { type Random, seededRandom } from '../../../server/lib/random.ts';
+import { runs } from '../../harness/seed.ts';
 
 type Kind = 'plain' | 'refusedByStore' | 'refusedByValidation' | 'read';
 
@@ -14,12 +14,13 @@ class Entry extends LedgerEntry {
   readonly frameBytesMax = 10;
   reported: Outcome | 'answered' | undefined;
   applied = 0;
+  readonly name: number;
+  readonly kind: Kind;
 
-  constructor(
-    readonly name: number,
-    readonly kind: Kind,
-  ) {
+  constructor(name: number, kind: Kind) {
     super();
+    this.name = name;
+    this.kind = kind;
   }
 
   get isWrite(): boolean {

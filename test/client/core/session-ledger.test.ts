@@ -1,16 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import type { Outcome } from '../../../client/core/outcome.js';
-import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/session-ledger.js';
+import type { Outcome } from '../../../client/core/outcome.ts';
+import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/session-ledger.ts';
 
 class Entry extends LedgerEntry {
   readonly frameBytesMax = 10;
   override readonly isLongPoll: boolean;
+  readonly name: string;
+  readonly isWrite: boolean;
 
-  constructor(
-    readonly name: string,
-    readonly isWrite = true,
-  ) {
+  constructor(name: string, isWrite = true) {
     super();
+    this.name = name;
+    this.isWrite = isWrite;
     this.isLongPoll = name.startsWith('patient');
   }
 }

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { afterCallback, afterResignation, type EndedTerm } from '../../../client/core/term-fate.js';
+import { afterCallback, afterResignation, type EndedTerm } from '../../../client/core/term-fate.ts';
 
 const FLAG = ['no', 'yes'];
 /** The values of each fact, in the order of the table's columns. */

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { checkedTraceparent, traceparentOf, tracedAttempt } from '../../../client/core/trace-context.js';
-import { ATTEMPT_LENGTH_MAX } from '../../../server/state/grant/grant-limits.js';
+import { checkedTraceparent, traceparentOf, tracedAttempt } from '../../../client/core/trace-context.ts';
+import { ATTEMPT_LENGTH_MAX } from '../../../server/state/grant/grant-limits.ts';
 
 const trace = '0af7651916cd43dd8448eb211c80319c';
 const span = 'b7ad6b7169203331';

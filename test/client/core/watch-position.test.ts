@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { WatchPosition } from '../../../client/core/watch-position.js';
+import { WatchPosition } from '../../../client/core/watch-position.ts';
 
 describe('WatchPosition (the revision at which a watch resumes)', () => {
   it('starts just after the revision at which the watch was created, and does not move on a reconnect', () => {

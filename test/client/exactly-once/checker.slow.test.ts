@@ -1,7 +1,7 @@
 /** Tests the exactly-once checker itself, with one correct history and one for each kind of violation. */
 import { describe, expect, it } from 'vitest';
-import { type Evidence, checkHistory, type ViolationKind } from './checker.js';
-import type { Ending, LoggedPut, WriteCall } from './write-call.js';
+import { type Evidence, checkHistory, type ViolationKind } from './checker.ts';
+import type { Ending, LoggedPut, WriteCall } from './write-call.ts';
 
 const total = 20;
 

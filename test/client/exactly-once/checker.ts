@@ -1,5 +1,5 @@
 /** Checks the result that clients received for each write against the log of the writes that were applied. */
-import { accountPrefix, idIn, type LoggedPut, marks, type WriteCall } from './write-call.js';
+import { accountPrefix, idIn, type LoggedPut, marks, type WriteCall } from './write-call.ts';
 
 export type ViolationKind =
   /** A write appears twice in the log. */

@@ -1,7 +1,7 @@
 /** Kills the current leader with SIGKILL on request, one at a time, and restarts it with its data. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Random } from '../../../server/lib/random.js';
-import type { Cluster } from '../../harness/cluster.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { Cluster } from '../../harness/cluster.ts';
 
 const downMsMax = 1_000;
 const longTimeoutMs = 120_000;

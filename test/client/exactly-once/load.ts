@@ -2,9 +2,9 @@
  * The workload of the exactly-once suite: several clients make bursts of puts on a few keys and transfers between
  * accounts, some with short timeouts. Every call is recorded in submission order.
  */
-import type { Random } from '../../../server/lib/random.js';
-import { accountPrefix, type Ending, marks, type WriteCall } from './write-call.js';
-import type { Limits, Writer } from './writer.js';
+import type { Random } from '../../../server/lib/random.ts';
+import { accountPrefix, type Ending, marks, type WriteCall } from './write-call.ts';
+import type { Limits, Writer } from './writer.ts';
 
 const hotKeys = 10;
 const markKeys = 10;

@@ -2,9 +2,9 @@
  * The control of the exactly-once suite: a client without sessions that retries every failed write on the next member.
  * The checker must detect its duplicate writes.
  */
-import { MemberClient } from '../../harness/cluster-client.js';
-import type { Ending } from './write-call.js';
-import type { WriterCounts, Transfer, Writer } from './writer.js';
+import { MemberClient } from '../../harness/cluster-client.ts';
+import type { Ending } from './write-call.ts';
+import type { WriterCounts, Transfer, Writer } from './writer.ts';
 
 const attemptTimeoutMs = 1_000;
 const giveUpMs = 30_000;

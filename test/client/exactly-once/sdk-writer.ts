@@ -1,7 +1,7 @@
 /** Runs the workload's writes through the SDK. Reads use a separate client, so that retry counts cover only writes. */
-import { type Client, type CallOptions, cmp, connect, isQuorateError, put } from '../../../client/index.js';
-import { type Ending, idIn } from './write-call.js';
-import type { WriterCounts, Limits, Transfer, Writer } from './writer.js';
+import { type Client, type CallOptions, cmp, connect, isQuorateError, put } from '../../../client/index.ts';
+import { type Ending, idIn } from './write-call.ts';
+import type { WriterCounts, Limits, Transfer, Writer } from './writer.ts';
 
 const readTimeoutMs = 120_000;
 const connectTimeoutMs = 60_000;

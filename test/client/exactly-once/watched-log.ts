@@ -3,10 +3,10 @@
  * member is killed, it resumes on the next member.
  */
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js';
-import { Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
-import { until } from '../../harness/cluster.js';
-import type { LoggedPut } from './write-call.js';
+import { Event_EventType } from '../../../proto/gen/etcd/mvcc.ts';
+import { WatchCreateRequest, WatchRequest, WatchResponse } from '../../../proto/gen/etcd/watch.ts';
+import { until } from '../../harness/cluster.ts';
+import type { LoggedPut } from './write-call.ts';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const firstRevision = 2;

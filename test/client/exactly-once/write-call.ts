@@ -1,5 +1,5 @@
 /** The types of the exactly-once suite: the writes that clients made, their results, and the log. */
-import type { Outcome } from '../../../client/index.js';
+import type { Outcome } from '../../../client/index.ts';
 
 /** The keys, or key prefixes, under which writes store a value that starts with their unique ID. */
 export const marks = { hot: 'hot/', large: 'large', moved: 'moved/', refused: 'refused/' } as const;

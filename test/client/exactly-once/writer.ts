@@ -1,5 +1,5 @@
 /** The interface through which the workload writes: either the SDK, or a client that retries blindly. */
-import type { Ending } from './write-call.js';
+import type { Ending } from './write-call.ts';
 
 export interface Limits {
   readonly timeoutMs: number;

@@ -1,12 +1,12 @@
 /** Tests what an application sees while one member fails without closing its connections. */
 import { describe, expect, it } from 'vitest';
-import { EXCHANGE } from '../../../client/calls/session/exchange.js';
-import { HEARTBEATS_HEADER } from '../../../common/heartbeats.js';
-import type { ConnectOptions } from '../../../client/index.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import { never } from '../fixture.js';
-import { SdkCluster } from '../sdk-cluster.js';
-import { BALANCER, Gateway, type Route, ROUTES } from './gateway.js';
+import { EXCHANGE } from '../../../client/calls/session/exchange.ts';
+import { HEARTBEATS_HEADER } from '../../../common/heartbeats.ts';
+import type { ConnectOptions } from '../../../client/index.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { never } from '../fixture.ts';
+import { SdkCluster } from '../sdk-cluster.ts';
+import { BALANCER, Gateway, type Route, ROUTES } from './gateway.ts';
 
 const ROOT = { user: 'root', password: 'secret' };
 

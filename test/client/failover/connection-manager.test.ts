@@ -1,21 +1,21 @@
 /** The connections of a client whose streams and logins are real, and whose members the test plays. */
 import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
-import { LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
+import { AuthenticateResponse } from '../../../proto/gen/etcd/auth.ts';
+import { LeaseKeepAliveResponse } from '../../../proto/gen/etcd/lease.ts';
+import { HeartbeatFrame, ServingState } from '../../../proto/gen/quorate/v1/heartbeat.ts';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createConnectivity } from '../../../client/calls/connectivity.js';
-import { CredentialSource } from '../../../client/calls/credentials.js';
-import { Failover } from '../../../client/calls/failover/failover.js';
-import { LeaseKeeper } from '../../../client/calls/stream/lease-keeper.js';
-import { leaseIdFrom } from '../../../client/core/ids.js';
-import { momentOf } from '../../../client/core/lease-deadline.js';
-import type { ConnectionTrace } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import type { Connection, UnaryDone } from '../../../client/transport/transport.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
-import { ScriptedStream } from '../scripted-streams.js';
+import { createConnectivity } from '../../../client/calls/connectivity.ts';
+import { CredentialSource } from '../../../client/calls/credentials.ts';
+import { Failover } from '../../../client/calls/failover/failover.ts';
+import { LeaseKeeper } from '../../../client/calls/stream/lease-keeper.ts';
+import { leaseIdFrom } from '../../../client/core/ids.ts';
+import { momentOf } from '../../../client/core/lease-deadline.ts';
+import type { ConnectionTrace } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import type { Connection, UnaryDone } from '../../../client/transport/transport.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
+import { ScriptedStream } from '../scripted-streams.ts';
 
 const ignore = (): void => undefined;
 const TOKEN = AuthenticateResponse.encode(AuthenticateResponse.fromPartial({ token: 't' })).finish();
@@ -26,12 +26,15 @@ class FakeConnection implements Connection {
   readonly calls = new Set<UnaryDone>();
   /** The state in the member's heartbeats, or undefined while the member is silent. */
   state: ServingState | undefined;
+  readonly address: string;
+  readonly at: number;
+  phase: Connection['phase'];
 
-  constructor(
-    readonly address: string,
-    readonly at: number,
-    public phase: Connection['phase'],
-  ) {}
+  constructor(address: string, at: number, phase: Connection['phase']) {
+    this.address = address;
+    this.at = at;
+    this.phase = phase;
+  }
 
   get methods(): readonly string[] {
     return this.streams.filter(({ isOver }) => !isOver).map(({ method }) => method.replace(/.*\//, ''));

@@ -1,14 +1,14 @@
 /** The invariant of the connection policy: before a deadline, the client tries a fresh connection in time. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type ConnectOptions, createAdmin, createClient } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import { between, pick, withSeededIds } from '../../../testing/virtual/draws.js';
-import { firstSeed, runs } from '../../harness/seed.js';
-import { SdkCluster } from '../sdk-cluster.js';
-import { BALANCER } from './gateway.js';
-import { type Fate, HoldingBalancer } from './holding-balancer.js';
+import { type ConnectOptions, createAdmin, createClient } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { between, pick, withSeededIds } from '../../../testing/virtual/draws.ts';
+import { firstSeed, runs } from '../../harness/seed.ts';
+import { SdkCluster } from '../sdk-cluster.ts';
+import { BALANCER } from './gateway.ts';
+import { type Fate, HoldingBalancer } from './holding-balancer.ts';
 
 const SEEDS = Array.from({ length: runs({ always: 12, nightly: 300 }) }, (_, index) => firstSeed() + index);
 const CALLS = 20;

@@ -1,7 +1,7 @@
 /** The network between a client and an SdkCluster, with a load balancer and members that can go silent. */
-import type { Connection, Transport } from '../../../client/transport/transport.js';
-import { HEARTBEATS_HEADER } from '../../../common/heartbeats.js';
-import type { SdkCluster } from '../sdk-cluster.js';
+import type { Connection, Transport } from '../../../client/transport/transport.ts';
+import { HEARTBEATS_HEADER } from '../../../common/heartbeats.ts';
+import type { SdkCluster } from '../sdk-cluster.ts';
 
 export const BALANCER = 'balancer:1';
 export const ROUTES = ['list', 'TCP balancer', 'HTTP/2 balancer'] as const;

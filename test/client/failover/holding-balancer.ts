@@ -1,10 +1,10 @@
 /** A TCP load balancer in front of an SdkCluster, which can reset a new connection or hold it without a response. */
-import { HeartbeatFrame } from '@quorate/proto/quorate/v1/heartbeat.js';
-import type { CallStatus, Connection, Transport } from '../../../client/transport/transport.js';
-import { isHeartbeat } from '../../../client/wire/heartbeat-wire.js';
-import { ScriptedStream } from '../scripted-streams.js';
-import type { SdkCluster } from '../sdk-cluster.js';
-import { BALANCER } from './gateway.js';
+import { HeartbeatFrame } from '../../../proto/gen/quorate/v1/heartbeat.ts';
+import type { CallStatus, Connection, Transport } from '../../../client/transport/transport.ts';
+import { isHeartbeat } from '../../../client/wire/heartbeat-wire.ts';
+import { ScriptedStream } from '../scripted-streams.ts';
+import type { SdkCluster } from '../sdk-cluster.ts';
+import { BALANCER } from './gateway.ts';
 
 /** A connection that was `reset` fails all its calls, as a gRPC channel does while its own redial hangs. */
 export type Fate = 'reset' | 'held';
@@ -17,12 +17,14 @@ export class HoldingBalancer implements Transport {
   fates: Fate[] = [];
   dials = 0;
   readonly #open = new Set<Connection>();
+  private readonly cluster: SdkCluster;
+  private readonly intervalMs: number;
 
   /** `intervalMs` replaces the heartbeat interval, from which a client estimates the size of its fleet. */
-  constructor(
-    private readonly cluster: SdkCluster,
-    private readonly intervalMs: number,
-  ) {}
+  constructor(cluster: SdkCluster, intervalMs: number) {
+    this.cluster = cluster;
+    this.intervalMs = intervalMs;
+  }
 
   /** Closes all connections, as after the crash of their member. */
   disconnect(fates: readonly Fate[]): void {

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { RetryAfterError } from '../../../client/index.js';
-import { campaign } from '../../../client/integrations/nestjs/campaign.js';
-import { keepRunning } from '../../../client/integrations/nestjs/keep-running.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { startWithClients } from '../fixture.js';
+import { RetryAfterError } from '../../../client/index.ts';
+import { campaign } from '../../../client/integrations/nestjs/campaign.ts';
+import { keepRunning } from '../../../client/integrations/nestjs/keep-running.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { startWithClients } from '../fixture.ts';
 
 it.each([
   ['@LeaderOnly', campaign],

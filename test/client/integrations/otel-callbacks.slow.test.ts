@@ -4,11 +4,11 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { TracerProvider, InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor } from '@opentelemetry/sdk-trace';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { type Client, QuorateError, workSet } from '../../../client/index.js';
-import { campaign } from '../../../client/integrations/nestjs/campaign.js';
-import { instrument } from '../../../client/integrations/otel/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { never, startCluster, waitFor } from '../fixture.js';
+import { type Client, QuorateError, workSet } from '../../../client/index.ts';
+import { campaign } from '../../../client/integrations/nestjs/campaign.ts';
+import { instrument } from '../../../client/integrations/otel/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { never, startCluster, waitFor } from '../fixture.ts';
 
 interface Limits {
   readonly progressTimeout?: number;

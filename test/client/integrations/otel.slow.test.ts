@@ -10,15 +10,15 @@ import {
 import { TracerProvider, InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor } from '@opentelemetry/sdk-trace';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, connect, put, workSet } from '../../../client/index.js';
-import { dropChannel } from '../../../client/api/tracing.js';
-import { DroppedCalls } from '../../../client/calls/dropped-calls.js';
-import { loadApi } from '../../../client/integrations/otel/api.js';
-import { serverAttributes } from '../../../client/integrations/otel/conventions.js';
-import { instrument } from '../../../client/integrations/otel/index.js';
-import { type RunningServer, startServer } from '../../../server/index.js';
-import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
-import { nextResponse } from '../next-response.js';
+import { type Client, connect, put, workSet } from '../../../client/index.ts';
+import { dropChannel } from '../../../client/api/tracing.ts';
+import { DroppedCalls } from '../../../client/calls/dropped-calls.ts';
+import { loadApi } from '../../../client/integrations/otel/api.ts';
+import { serverAttributes } from '../../../client/integrations/otel/conventions.ts';
+import { instrument } from '../../../client/integrations/otel/index.ts';
+import { type RunningServer, startServer } from '../../../server/index.ts';
+import { type LogFields, silentLogger } from '../../../server/lib/logger.ts';
+import { nextResponse } from '../next-response.ts';
 
 const spans = new InMemorySpanExporter();
 const tracerProvider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { policyNames } from './lease-policies.js';
-import { checkRound, type LeaseSeen, type Verdict } from './checker.js';
-import type { LeaseReport } from './messages.js';
+import { policyNames } from './lease-policies.ts';
+import { checkRound, type LeaseSeen, type Verdict } from './checker.ts';
+import type { LeaseReport } from './messages.ts';
 
 /** Checks a lease with a TTL of 2,000 ms, requested at 1,000 and renewed at 1,700 and 2,400, so valid until 4,400. */
 function checkOne(

@@ -7,8 +7,8 @@
  * "uncovered": the lease could have expired. The client must produce neither. Each check counts at its start time,
  * because no client can prevent a pause after it has read the clock.
  */
-import type { PolicyName } from './lease-policies.js';
-import type { LeaseReport, RoundReport } from './messages.js';
+import type { PolicyName } from './lease-policies.ts';
+import type { LeaseReport, RoundReport } from './messages.ts';
 
 /** The independent observations of one lease. */
 export interface LeaseSeen {

@@ -1,6 +1,6 @@
 /** The faults to inject into a lease holder in one round. Times are in milliseconds from the start of the round. */
-import type { Random } from '../../../server/lib/random.js';
-import type { CheckMode } from './messages.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { CheckMode } from './messages.ts';
 
 export interface Span {
   readonly from: number;

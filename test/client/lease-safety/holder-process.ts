@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { monotonicMs } from '../../harness/monotonic.js';
-import { FaultProxy } from '../../harness/fault-proxy.js';
-import { compileProgram } from '../compile-program.js';
-import { type Cut, type FaultPlan, planDurationMs } from './fault-plan.js';
-import type { FromHolder, HolderConfig, RoundReport, ToHolder } from './messages.js';
-import { type AnsweredRenewal, RenewalTap } from './renewal-tap.js';
+import { monotonicMs } from '../../harness/monotonic.ts';
+import { FaultProxy } from '../../harness/fault-proxy.ts';
+import { compileProgram } from '../compile-program.ts';
+import { type Cut, type FaultPlan, planDurationMs } from './fault-plan.ts';
+import type { FromHolder, HolderConfig, RoundReport, ToHolder } from './messages.ts';
+import { type AnsweredRenewal, RenewalTap } from './renewal-tap.ts';
 
 /** Two proxies, so that the client can fail over when one stalls. */
 const PROXIES = 2;

@@ -5,10 +5,10 @@
 import { channel } from 'node:diagnostics_channel';
 import { setTimeout as delay } from 'node:timers/promises';
 import { inspect } from 'node:util';
-import { connect, type Lease } from '@quorate/client';
-import { monotonicMs } from '../../harness/monotonic.js';
-import { LeasePolicies, type PolicyName, policyNames } from './lease-policies.js';
-import type { CheckMode, FromHolder, HolderConfig, LeaseReport, RoundReport, ToHolder } from './messages.js';
+import { connect, type Lease } from '../../../client/index.ts';
+import { monotonicMs } from '../../harness/monotonic.ts';
+import { LeasePolicies, type PolicyName, policyNames } from './lease-policies.ts';
+import type { CheckMode, FromHolder, HolderConfig, LeaseReport, RoundReport, ToHolder } from './messages.ts';
 
 /** The delay between grants, so that a fault hits each lease at a different point of its renewal cycle. */
 const GRANT_PAUSE_MS = 60;

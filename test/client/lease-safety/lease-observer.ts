@@ -1,7 +1,7 @@
 /** Records when leases expire, by watching their keys directly on the member without the client under test. */
-import { Event_DeleteCause } from '@quorate/proto/etcd/mvcc.js';
-import { monotonicMs } from '../../harness/monotonic.js';
-import { prefixEnd, type RawWatch, startRawWatch } from '../../harness/raw-watch.js';
+import { Event_DeleteCause } from '../../../proto/gen/etcd/mvcc.ts';
+import { monotonicMs } from '../../harness/monotonic.ts';
+import { prefixEnd, type RawWatch, startRawWatch } from '../../harness/raw-watch.ts';
 
 export class LeaseObserver {
   readonly #goneAt = new Map<string, number>();

@@ -1,6 +1,6 @@
 /** Policies that decide whether a lease is still valid: the real client's, and four with common bugs as controls. */
-import type { Lease } from '@quorate/client';
-import { monotonicMs } from '../../harness/monotonic.js';
+import type { Lease } from '../../../client/index.ts';
+import { monotonicMs } from '../../harness/monotonic.ts';
 
 export const policyNames = ['client', 'twiceTheTtl', 'onceAndAHalf', 'sinceTheReply', 'untilNotified'] as const;
 export type PolicyName = (typeof policyNames)[number];

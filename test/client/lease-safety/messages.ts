@@ -1,5 +1,5 @@
 /** IPC messages between the test and a lease-holding child process. Times are monotonic milliseconds. */
-import type { PolicyName } from './lease-policies.js';
+import type { PolicyName } from './lease-policies.ts';
 
 export interface HolderConfig {
   readonly endpoints: readonly string[];

@@ -1,8 +1,8 @@
 /** Records the successful lease renewals that pass through a proxy, independently of the client and the member. */
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import { monotonicMs } from '../../harness/monotonic.js';
-import type { Tap } from '../../harness/fault-proxy.js';
-import { GrpcMessages } from './grpc-messages.js';
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../proto/gen/etcd/lease.ts';
+import { monotonicMs } from '../../harness/monotonic.ts';
+import type { Tap } from '../../harness/fault-proxy.ts';
+import { GrpcMessages } from './grpc-messages.ts';
 
 export interface AnsweredRenewal {
   readonly lease: bigint;

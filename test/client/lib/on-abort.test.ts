@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { onAbort } from '../../../client/lib/on-abort.js';
+import { onAbort } from '../../../client/lib/on-abort.ts';
 
 describe('onAbort (registers callbacks on an AbortSignal)', () => {
   it('shares one listener among all callbacks, and removes it with the last callback', () => {

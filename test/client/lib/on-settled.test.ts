@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { onSettled } from '../../../client/lib/on-settled.js';
+import { onSettled } from '../../../client/lib/on-settled.ts';
 
 it.each(['resolve', 'reject'] as const)(
   'onSettled (a removable promise handler) calls %s only on handlers that were not removed',

@@ -1,7 +1,7 @@
 /** A transport that counts each member's read replies on session streams, and how many of them were delayed. */
-import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
-import type { Connection, Stream, StreamHandler, Transport } from '../../../client/transport/transport.js';
-import { eachReply, serverFrame } from '../../../client/wire/server-frames.js';
+import { GrpcTransport } from '../../../client/transport/grpc-transport.ts';
+import type { Connection, Stream, StreamHandler, Transport } from '../../../client/transport/transport.ts';
+import { eachReply, serverFrame } from '../../../client/wire/server-frames.ts';
 
 /** The field number of `Reply.range`. */
 const rangeField = 3;

@@ -3,9 +3,9 @@
  * time, so the cluster stays available.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Random } from '../../../server/lib/random.js';
-import type { Cluster, ClusterMember } from '../../harness/cluster.js';
-import type { DelayedLinks } from '../../harness/delayed-links.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { Cluster, ClusterMember } from '../../harness/cluster.ts';
+import type { DelayedLinks } from '../../harness/delayed-links.ts';
 
 const delayMsMin = 20;
 const delayMsMax = 200;

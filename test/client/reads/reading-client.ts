@@ -3,9 +3,9 @@
  * some `serializable` as a control. It counts the consistency violations of each kind of read.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, isQuorateError } from '../../../client/index.js';
-import type { Random } from '../../../server/lib/random.js';
-import { type Violation, violationKinds, SeenState } from './seen-state.js';
+import { type Client, isQuorateError } from '../../../client/index.ts';
+import type { Random } from '../../../server/lib/random.ts';
+import { type Violation, violationKinds, SeenState } from './seen-state.ts';
 
 export const readKinds = ['session', 'serializable'] as const;
 export type ReadKind = (typeof readKinds)[number];

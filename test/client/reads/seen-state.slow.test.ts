@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type Violation, SeenState } from './seen-state.js';
+import { type Violation, SeenState } from './seen-state.ts';
 
 /** Returns a client that wrote its key at revision 5, and read another key (mod revision 7) at revision 8. */
 function state(): SeenState {

@@ -1,12 +1,12 @@
 /** Checks one rule of contributing/recipe-contract.md: no state of a recipe blocks its name after its users are gone. */
 import { describe, expect, it } from 'vitest';
-import { type Client, workSet } from '../../../client/index.js';
-import type { TestCluster } from '../../../testing/index.js';
-import { errorOf, never, startCluster, startWithClients } from '../fixture.js';
-import { dataRows } from './contract/data-rows.js';
-import { lockRows } from './contract/lock-rows.js';
-import { noop, numberSchema, type RecipeRow } from './contract/row.js';
-import { workerRows } from './contract/worker-rows.js';
+import { type Client, workSet } from '../../../client/index.ts';
+import type { TestCluster } from '../../../testing/index.ts';
+import { errorOf, never, startCluster, startWithClients } from '../fixture.ts';
+import { dataRows } from './contract/data-rows.ts';
+import { lockRows } from './contract/lock-rows.ts';
+import { noop, numberSchema, type RecipeRow } from './contract/row.ts';
+import { workerRows } from './contract/worker-rows.ts';
 
 /** Resolves in the middle of using a recipe, and never cleans up. `size` is a setting that all users must agree on. */
 type Use = (client: Client, size: number) => Promise<unknown>;

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { compileFunction } from 'node:vm';
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { isQuorateError } from '../../../client/index.js';
-import { errorOf, startCluster, startWithClients } from '../fixture.js';
+import { isQuorateError } from '../../../client/index.ts';
+import { errorOf, startCluster, startWithClients } from '../fixture.ts';
 
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 const contract = read('contributing/recipe-contract.md');

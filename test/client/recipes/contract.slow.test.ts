@@ -1,16 +1,16 @@
 /** Checks contributing/recipe-contract.md against every recipe. The rows of the table are in `contract/`. */
 import { readFileSync } from 'node:fs';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { CoordinationDefinition } from '../../../proto/gen/quorate/v1/coordination.ts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { SUBSCRIBERS_MAX } from '../../../client/core/capacity.js';
-import { Client, type Ownership, QuorateError } from '../../../client/index.js';
-import { type TestCluster, testCluster } from '../../../testing/index.js';
-import { dataRows } from './contract/data-rows.js';
-import { lockRows } from './contract/lock-rows.js';
-import { aborted, never } from '../fixture.js';
-import { noop, numberSchema, type Owner, type RecipeRow, type StopOptions } from './contract/row.js';
-import { workerRows } from './contract/worker-rows.js';
+import { SUBSCRIBERS_MAX } from '../../../client/core/capacity.ts';
+import { Client, type Ownership, QuorateError } from '../../../client/index.ts';
+import { type TestCluster, testCluster } from '../../../testing/index.ts';
+import { dataRows } from './contract/data-rows.ts';
+import { lockRows } from './contract/lock-rows.ts';
+import { aborted, never } from '../fixture.ts';
+import { noop, numberSchema, type Owner, type RecipeRow, type StopOptions } from './contract/row.ts';
+import { workerRows } from './contract/worker-rows.ts';
 
 const table: Readonly<Record<string, RecipeRow>> = { ...lockRows, ...workerRows, ...dataRows };
 const NOT_RECIPES = [

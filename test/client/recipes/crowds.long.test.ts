@@ -1,12 +1,12 @@
 /** Many callers of one lock or key. */
 import { describe, expect, it, vi } from 'vitest';
-import { LoadControl } from '../../../client/core/load-control.js';
-import type { Client, QuorateError } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { Bottleneck } from '../bottleneck.js';
-import { advanceExactly, countCommands, leaderOf } from '../fixture-internals.js';
-import { startCluster, startWithClients } from '../fixture.js';
-import { noop, numberSchema } from './contract/row.js';
+import { LoadControl } from '../../../client/core/load-control.ts';
+import type { Client, QuorateError } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { Bottleneck } from '../bottleneck.ts';
+import { advanceExactly, countCommands, leaderOf } from '../fixture-internals.ts';
+import { startCluster, startWithClients } from '../fixture.ts';
+import { noop, numberSchema } from './contract/row.ts';
 
 const timeout = 500;
 type Hold = (client: Client, body: () => Promise<void>, call: number) => Promise<unknown>;

@@ -1,12 +1,12 @@
 /** The effects of `client.close` on running work. `close-table.long.test.ts` has the cases with real processes. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, isLockLost, put, type QuorateError } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { aborted, never, startWithClients } from '../fixture.js';
-import { dataRows } from './contract/data-rows.js';
-import { lockRows } from './contract/lock-rows.js';
-import { noop, numberSchema, type Owner } from './contract/row.js';
-import { workerRows } from './contract/worker-rows.js';
+import { type Client, isLockLost, put, type QuorateError } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { aborted, never, startWithClients } from '../fixture.ts';
+import { dataRows } from './contract/data-rows.ts';
+import { lockRows } from './contract/lock-rows.ts';
+import { noop, numberSchema, type Owner } from './contract/row.ts';
+import { workerRows } from './contract/worker-rows.ts';
 
 const ROWS = { ...lockRows, ...workerRows, ...dataRows };
 const queueOf = (client: Client) => client.queue('x', { value: numberSchema });

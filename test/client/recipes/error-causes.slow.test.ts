@@ -1,8 +1,8 @@
 /** Tests that a loss, an outage or a pause is no failure of the work, wherever its error arose, and that other errors are. */
 import { describe, expect, it } from 'vitest';
-import { type Client, put, QuorateError, workSet } from '../../../client/index.js';
-import { aborted, never, startWithClients, waitFor } from '../fixture.js';
-import { numberSchema } from './contract/row.js';
+import { type Client, put, QuorateError, workSet } from '../../../client/index.ts';
+import { aborted, never, startWithClients, waitFor } from '../fixture.ts';
+import { numberSchema } from './contract/row.ts';
 
 type Body = () => Promise<unknown>;
 /** Runs `body` as one piece of work. Resolves with a function that returns whether that work has failed. */

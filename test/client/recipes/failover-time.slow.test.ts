@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { DEATHS, measureFailover } from './fleet.js';
+import { DEATHS, measureFailover } from './fleet.ts';
 
 describe.each([{}, { names: ['a', 'b'], count: 1 }])('a dead process (fleet: %j)', (options) => {
   it.each(Object.entries(DEATHS))('loses its partitions and its listing with its leases, %s', async (when, death) => {

@@ -1,8 +1,8 @@
 /** Processes on virtual time that each own partitions and register an instance, and a caller of those instances. */
-import { type Client, connect, type PartitionsOptions } from '../../../client/index.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { aborted, startCluster, waitFor } from '../fixture.js';
-import { connectSettings } from '../fixture-internals.js';
+import { type Client, connect, type PartitionsOptions } from '../../../client/index.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { aborted, startCluster, waitFor } from '../fixture.ts';
+import { connectSettings } from '../fixture-internals.ts';
 
 export const NAMES = ['a', 'b', 'c', 'd'];
 export const OUTAGES = ['a broken path', 'a restart'] as const;

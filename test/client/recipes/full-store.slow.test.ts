@@ -1,12 +1,12 @@
 /** During a NOSPACE alarm, producers are refused, and the work that frees space or keeps an application safe continues. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { append, del, put } from '../../../client/index.js';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { RESERVE_LIVE_BYTES } from '../../../server/state/reserve.js';
-import { aborted, startWithClients } from '../fixture.js';
-import { changeAlarm } from '../fixture-internals.js';
-import { SdkCluster } from '../sdk-cluster.js';
+import { append, del, put } from '../../../client/index.ts';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { RESERVE_LIVE_BYTES } from '../../../server/state/reserve.ts';
+import { aborted, startWithClients } from '../fixture.ts';
+import { changeAlarm } from '../fixture-internals.ts';
+import { SdkCluster } from '../sdk-cluster.ts';
 
 const NO_SPACE = { code: 'NO_SPACE' };
 

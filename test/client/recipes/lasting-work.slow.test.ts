@@ -1,9 +1,9 @@
 /** Tests the options that keep background work running: `restart` of a leader, and `jobTimeout` of a schedule. */
 import { describe, expect, it } from 'vitest';
-import type { CronRun, Term } from '../../../client/index.js';
-import { clusterCron } from '../../../client/cron-index.js';
-import { aborted, errorOf, never, startWithClients, waitFor } from '../fixture.js';
-import { changeAlarm } from '../fixture-internals.js';
+import type { CronRun, Term } from '../../../client/index.ts';
+import { clusterCron } from '../../../client/cron-index.ts';
+import { aborted, errorOf, never, startWithClients, waitFor } from '../fixture.ts';
+import { changeAlarm } from '../fixture-internals.ts';
 
 async function setUp() {
   const { cluster, other, sleep } = await startWithClients();

@@ -1,14 +1,14 @@
 /** Tests `isLive`, and the log of the locks that a stalled callback keeps. */
 import { transform } from 'esbuild';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { clusterCron } from '../../../client/cron-index.js';
-import { type Client, connect, isLive, put, reportProgress } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { UnfinishedCallbacks } from '../../../client/recipes/supervision/unfinished-callbacks.js';
-import { startServer, TestClock } from '../../../server/index.js';
-import { runnableBlocks } from '../doc-blocks.js';
-import { aborted, never, OUTAGE_MS, startCluster, waitFor } from '../fixture.js';
-import { runOneItem } from './contract/worker-rows.js';
+import { clusterCron } from '../../../client/cron-index.ts';
+import { type Client, connect, isLive, put, reportProgress } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { UnfinishedCallbacks } from '../../../client/recipes/supervision/unfinished-callbacks.ts';
+import { startServer, TestClock } from '../../../server/index.ts';
+import { runnableBlocks } from '../doc-blocks.ts';
+import { aborted, never, OUTAGE_MS, startCluster, waitFor } from '../fixture.ts';
+import { runOneItem } from './contract/worker-rows.ts';
 
 type Body = (handle: any) => Promise<unknown>; // oxlint-disable-line typescript/no-explicit-any -- Each recipe has its own argument.
 type Recipe = (client: Client, body: Body, options: object) => Promise<unknown>;

@@ -1,10 +1,10 @@
 /** Tests `outageGrace` in every recipe that runs a callback under a lease of its own. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, type Grant, put, whenHeld } from '../../../client/index.js';
-import { queueKeys } from '../../../common/recipes/queue.js';
-import { ownerKey } from '../../../common/recipes/partitions.js';
-import { testCluster } from '../../../testing/index.js';
-import { runOneItem } from './contract/worker-rows.js';
+import { type Client, type Grant, put, whenHeld } from '../../../client/index.ts';
+import { queueKeys } from '../../../common/recipes/queue.ts';
+import { ownerKey } from '../../../common/recipes/partitions.ts';
+import { testCluster } from '../../../testing/index.ts';
+import { runOneItem } from './contract/worker-rows.ts';
 
 type Handle = Pick<Grant, 'token' | 'signal' | 'assertHeld'>;
 

@@ -1,8 +1,8 @@
 /** Tests what an outage does to finished and running work with default options. */
 import { describe, expect, it } from 'vitest';
-import { type Client, type CronOptions, QuorateError } from '../../../client/index.js';
-import type { TestCluster } from '../../../testing/index.js';
-import { aborted, errorOf, never, startWithClients, waitFor } from '../fixture.js';
+import { type Client, type CronOptions, QuorateError } from '../../../client/index.ts';
+import type { TestCluster } from '../../../testing/index.ts';
+import { aborted, errorOf, never, startWithClients, waitFor } from '../fixture.ts';
 
 type Handle = { readonly signal: AbortSignal; readonly stopSignal: AbortSignal };
 type Start = (client: Client, body: (handle: Handle) => Promise<void>) => Promise<unknown>;

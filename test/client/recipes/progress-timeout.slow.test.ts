@@ -1,11 +1,11 @@
 /** Tests `progressTimeout` and `reportProgress` for every call that runs a callback under a lock. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { clusterCron } from '../../../client/cron-index.js';
-import { type Client, connect, isLive, isLockLost, put, reportProgress } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { startServer } from '../../../server/index.js';
-import { aborted, errorOf, never, startCluster, waitFor } from '../fixture.js';
-import { runOneItem } from './contract/worker-rows.js';
+import { clusterCron } from '../../../client/cron-index.ts';
+import { type Client, connect, isLive, isLockLost, put, reportProgress } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { startServer } from '../../../server/index.ts';
+import { aborted, errorOf, never, startCluster, waitFor } from '../fixture.ts';
+import { runOneItem } from './contract/worker-rows.ts';
 
 interface Handle {
   readonly signal: AbortSignal;

@@ -1,9 +1,9 @@
 /** Tests that a refused release leaves nothing on a lease that other work keeps alive. */
 import { expect, it } from 'vitest';
-import type { Client } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { enableAuth, ROOT } from '../auth-fixture.js';
-import { startCluster, waitFor } from '../fixture.js';
+import type { Client } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { enableAuth, ROOT } from '../auth-fixture.ts';
+import { startCluster, waitFor } from '../fixture.ts';
 
 type Revoke = () => Promise<unknown>;
 

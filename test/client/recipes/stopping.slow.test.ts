@@ -1,10 +1,10 @@
 /** Tests the parts of stopping, closing and argument checks that differ between recipes. See also `contract.slow.test.ts`. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { clusterCron } from '../../../client/cron-index.js';
-import { type Client, type Job, QuorateError } from '../../../client/index.js';
-import { type TestCluster, testCluster } from '../../../testing/index.js';
-import { aborted, never } from '../fixture.js';
-import { noop, numberSchema } from './contract/row.js';
+import { clusterCron } from '../../../client/cron-index.ts';
+import { type Client, type Job, QuorateError } from '../../../client/index.ts';
+import { type TestCluster, testCluster } from '../../../testing/index.ts';
+import { aborted, never } from '../fixture.ts';
+import { noop, numberSchema } from './contract/row.ts';
 
 let cluster: TestCluster;
 let client: Client;

@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { type Client, connect } from '../../../client/index.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { type TestCluster, testCluster } from '../../../testing/index.js';
-import { connectSettings, internalsOf } from '../fixture-internals.js';
+import { type Client, connect } from '../../../client/index.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { type TestCluster, testCluster } from '../../../testing/index.ts';
+import { connectSettings, internalsOf } from '../fixture-internals.ts';
 
 const HOUR = 3_600_000;
 const RATE = { limit: 5, window: 600_000 };

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { Channel, connectivityState, credentials } from '@grpc/grpc-js';
 import { expect, it, onTestFinished } from 'vitest';
-import { abortableTarget } from '../../../common/platform/abortable-target.js';
-import { recordSockets } from '../../harness/silent-addresses.js';
+import { abortableTarget } from '../../../common/platform/abortable-target.ts';
+import { recordSockets } from '../../harness/silent-addresses.ts';
 
 it('a gRPC channel opens no socket if the AbortSignal of its target is already aborted', async () => {
   const server = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');

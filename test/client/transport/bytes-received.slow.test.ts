@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
-import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
+import { GrpcTransport } from '../../../client/transport/grpc-transport.ts';
 
 it('connection.bytesReceived includes the bytes of a partially received message', async () => {
   const server = createServer((_request, response) => {

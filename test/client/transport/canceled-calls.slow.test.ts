@@ -1,8 +1,8 @@
 import { createServer, type Http2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
-import type { Connection, StatusName, Stream } from '../../../client/transport/transport.js';
+import { GrpcTransport } from '../../../client/transport/grpc-transport.ts';
+import type { Connection, StatusName, Stream } from '../../../client/transport/transport.ts';
 
 /** More than the burst of 1,000 stream resets after which a Node.js server closes the connection. */
 const CALLS = 1_200;

@@ -1,6 +1,6 @@
 /** Tests how connection errors from grpc-js and OpenSSL are reworded. */
 import { expect, it } from 'vitest';
-import { plainText } from '../../../client/transport/connect-failure.js';
+import { plainText } from '../../../client/transport/connect-failure.ts';
 
 it.each([
   ['error:05800074:x509 certificate routines::key values mismatch', 'does not match the client certificate'],

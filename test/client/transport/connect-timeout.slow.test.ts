@@ -4,18 +4,18 @@ import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import net, { type AddressInfo } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { silentLogger } from '../../../client/lib/logger.js';
+import { silentLogger } from '../../../client/lib/logger.ts';
 import {
   type ChannelSettings,
   DIAL_TIMEOUT_MS,
   DIALS_MAX,
   QUEUE_TIMEOUT_MS,
-} from '../../../client/transport/grpc-channel.js';
-import { GrpcConnection } from '../../../client/transport/grpc-connection.js';
-import { TlsMaterial } from '../../../client/transport/tls-credentials.js';
-import type { CallStatus } from '../../../client/transport/transport.js';
-import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../harness/silent-addresses.js';
-import { VirtualClock } from '../../server/node/virtual-clock.js';
+} from '../../../client/transport/grpc-channel.ts';
+import { GrpcConnection } from '../../../client/transport/grpc-connection.ts';
+import { TlsMaterial } from '../../../client/transport/tls-credentials.ts';
+import type { CallStatus } from '../../../client/transport/transport.ts';
+import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../harness/silent-addresses.ts';
+import { VirtualClock } from '../../server/node/virtual-clock.ts';
 
 function setUp(port: number, settings: Partial<ChannelSettings> = {}) {
   const lookup = vi.spyOn(dns, 'lookup').mockResolvedValue([{ address: '127.0.0.1', family: 4 }] as never);

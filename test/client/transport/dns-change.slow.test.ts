@@ -3,7 +3,7 @@ import { promises as dns } from 'node:dns';
 import { createServer, type Http2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
-import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
+import { GrpcTransport } from '../../../client/transport/grpc-transport.ts';
 
 /** The time allowed to reconnect. By default, grpc-js would wait 30 s before it resolves the name again. */
 const SOON_MS = 15_000;

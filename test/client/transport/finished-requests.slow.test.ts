@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { callError, GrpcTransport, isQuorateError } from '../../../client/index.js';
-import type { CallStatus, Connection } from '../../../client/index.js';
-import { MaintenanceDefinition, SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
-import { serveMember, type ServedMember } from '../../server/rpc/served-member.js';
+import { callError, GrpcTransport, isQuorateError } from '../../../client/index.ts';
+import type { CallStatus, Connection } from '../../../client/index.ts';
+import { MaintenanceDefinition, SnapshotResponse } from '../../../proto/gen/etcd/maintenance.ts';
+import { serveMember, type ServedMember } from '../../server/rpc/served-member.ts';
 
 describe('GrpcTransport, used directly without the SDK client', () => {
   let member: ServedMember | undefined;

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
-import type { Connection, StatusName } from '../../../client/transport/transport.js';
+import { GrpcTransport } from '../../../client/transport/grpc-transport.ts';
+import type { Connection, StatusName } from '../../../client/transport/transport.ts';
 
 const MESSAGES = [1, 2, 3, 4, 5];
 /** Shorter than the grace period after which any abandoned call is reset. */

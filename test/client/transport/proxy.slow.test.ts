@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect as connectTcp } from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { createConfig, type RunningServer, startServer } from '../../../server/index.js';
-import { ANY_PORTS } from '../../harness/ports.js';
+import { connect } from '../../../client/index.ts';
+import { createConfig, type RunningServer, startServer } from '../../../server/index.ts';
+import { ANY_PORTS } from '../../harness/ports.ts';
 
 /** An HTTP CONNECT proxy that tunnels every request and records it. */
 class Proxy {

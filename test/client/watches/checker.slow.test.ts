@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Event, KeyValue } from '../../../server/state/model/result.js';
-import { checkWatch } from './checker.js';
-import { mutations } from './mutations.js';
-import { StoreHistory } from './store-history.js';
-import type { WatchParams, RecordedBatch, RecordedEvent } from './watched.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.ts';
+import { checkWatch } from './checker.ts';
+import { mutations } from './mutations.ts';
+import { StoreHistory } from './store-history.ts';
+import type { WatchParams, RecordedBatch, RecordedEvent } from './watched.ts';
 
 function put(key: string, main: number, prevKv?: KeyValue, sub = 0): Event {
   const [createRevision, version] = prevKv === undefined ? [main, 1] : [prevKv.createRevision, prevKv.version + 1];

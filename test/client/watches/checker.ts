@@ -6,11 +6,11 @@
  * a compaction that lost events.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Event, KeyValue } from '../../../server/state/model/result.js';
-import { checkWatches, isWatched } from '../../verification/checkers/watch-checker.js';
-import type { WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.js';
-import { applyTo, type Contents, type StoreHistory } from './store-history.js';
-import type { WatchParams, RecordedBatch, RecordedEvent, Watched } from './watched.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.ts';
+import { checkWatches, isWatched } from '../../verification/checkers/watch-checker.ts';
+import type { WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.ts';
+import { applyTo, type Contents, type StoreHistory } from './store-history.ts';
+import type { WatchParams, RecordedBatch, RecordedEvent, Watched } from './watched.ts';
 
 /** Returns one message per violation. The watch must have delivered all events up to `demandedUpTo`. */
 export function checkWatch(history: StoreHistory, watched: Watched, demandedUpTo: number): readonly string[] {

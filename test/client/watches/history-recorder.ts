@@ -1,7 +1,7 @@
 /** Records the store's full history with a raw watch on a member without faults, independently of the client. */
-import { type Event as EventMessage, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import type { Event, KeyValue } from '../../../server/state/model/result.js';
-import { type RawWatch, startRawWatch } from '../../harness/raw-watch.js';
+import { type Event as EventMessage, Event_DeleteCause, Event_EventType } from '../../../proto/gen/etcd/mvcc.ts';
+import type { Event, KeyValue } from '../../../server/state/model/result.ts';
+import { type RawWatch, startRawWatch } from '../../harness/raw-watch.ts';
 
 const causes: Readonly<Record<number, NonNullable<Event['cause']>>> = {
   [Event_DeleteCause.DELETE]: 'delete',

@@ -1,5 +1,5 @@
 /** Corruptions of a watch's output that a buggy client could cause. The checker must detect each one. */
-import type { RecordedBatch } from './watched.js';
+import type { RecordedBatch } from './watched.ts';
 
 type Batch = Extract<RecordedBatch, { readonly kind: 'events' }>;
 

@@ -1,10 +1,10 @@
 /** Reads one watch of the client and records every batch. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Client } from '../../../client/client.js';
-import type { WatchBatch, WatchOptions } from '../../../client/api/watch.js';
-import { revision } from '../../../client/core/ids.js';
-import type { KeyRange } from '../../../client/wire/key-range.js';
-import { type WatchParams, type RecordedBatch, recordBatch, type Watched } from './watched.js';
+import type { Client } from '../../../client/client.ts';
+import type { WatchBatch, WatchOptions } from '../../../client/api/watch.ts';
+import { revision } from '../../../client/core/ids.ts';
+import type { KeyRange } from '../../../client/wire/key-range.ts';
+import { type WatchParams, type RecordedBatch, recordBatch, type Watched } from './watched.ts';
 
 export interface ReaderOptions {
   readonly params: WatchParams;

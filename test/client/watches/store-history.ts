@@ -1,5 +1,5 @@
 /** Reconstructs a store's contents at any revision from its full event history. */
-import type { Event, KeyValue } from '../../../server/state/model/result.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.ts';
 
 export type Contents = ReadonlyMap<string, KeyValue>;
 

@@ -1,9 +1,9 @@
 /** The parameters and the output of a client's watch, as plain data. */
-import type { WatchBatch } from '../../../client/api/watch.js';
-import { leaseIdNumber } from '../../../client/core/ids.js';
-import type { KeyValue as ClientKeyValue } from '../../../client/wire/key-value.js';
-import type { WatchEvent } from '../../../client/wire/watch-wire.js';
-import type { Event, KeyValue } from '../../../server/state/model/result.js';
+import type { WatchBatch } from '../../../client/api/watch.ts';
+import { leaseIdNumber } from '../../../client/core/ids.ts';
+import type { KeyValue as ClientKeyValue } from '../../../client/wire/key-value.ts';
+import type { WatchEvent } from '../../../client/wire/watch-wire.ts';
+import type { Event, KeyValue } from '../../../server/state/model/result.ts';
 
 export interface WatchParams {
   readonly name: string;

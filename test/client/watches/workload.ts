@@ -1,9 +1,9 @@
 /** Continuously makes random puts, deletes and transactions until it is stopped. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Client } from '../../../client/client.js';
-import { del, type Op, put } from '../../../client/api/txn.js';
-import { isQuorateError } from '../../../client/core/quorate-error.js';
-import { type Random, seededRandom } from '../../../server/lib/random.js';
+import type { Client } from '../../../client/client.ts';
+import { del, type Op, put } from '../../../client/api/txn.ts';
+import { isQuorateError } from '../../../client/core/quorate-error.ts';
+import { type Random, seededRandom } from '../../../server/lib/random.ts';
 
 /** The prefix of the watched keys. Keys under OTHERS lie outside it. */
 export const WATCHED = 'w/';

@@ -1,7 +1,7 @@
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import { describe, expect, it } from 'vitest';
-import { ByteReader, MalformedMessage } from '../../../client/wire/byte-reader.js';
-import { ByteWriter, varintLength } from '../../../client/wire/byte-writer.js';
+import { ByteReader, MalformedMessage } from '../../../client/wire/byte-reader.ts';
+import { ByteWriter, varintLength } from '../../../client/wire/byte-writer.ts';
 
 const numbers = [
   1,

@@ -1,6 +1,6 @@
-import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
-import { GrantReleaseRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { ClientFrame, Outcome, Replies, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
+import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
+import { GrantReleaseRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { ClientFrame, Outcome, Replies, ServerFrame } from '../../../proto/gen/quorate/v1/session.ts';
 import { describe, expect, it } from 'vitest';
 import {
   type FramedRequest,
@@ -12,9 +12,9 @@ import {
   serializableFreshness,
   sessionFreshness,
   stalenessFreshness,
-} from '../../../client/wire/client-frames.js';
-import { readOne, readPut } from '../../../client/wire/kv-responses.js';
-import { eachReply, FAILURE_FIELD, readFailure, serverFrame } from '../../../client/wire/server-frames.js';
+} from '../../../client/wire/client-frames.ts';
+import { readOne, readPut } from '../../../client/wire/kv-responses.ts';
+import { eachReply, FAILURE_FIELD, readFailure, serverFrame } from '../../../client/wire/server-frames.ts';
 
 const put = PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.from('v'.repeat(200)) });
 const range = RangeRequest.fromPartial({ key: Buffer.from('k') });

@@ -13,26 +13,26 @@ import {
   RangeResponse,
   TxnRequest,
   TxnResponse,
-} from '@quorate/proto/etcd/kv.js';
-import { Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import { WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { Event_DeleteCause, Event_EventType } from '../../../proto/gen/etcd/mvcc.ts';
+import { WatchRequest, WatchResponse } from '../../../proto/gen/etcd/watch.ts';
 import { describe, expect, it } from 'vitest';
-import { leaseId, type Revision, revision } from '../../../client/core/ids.js';
-import { ResponseReader } from '../../../client/wire/response-reader.js';
-import { MalformedMessage } from '../../../client/wire/byte-reader.js';
-import { ByteWriter } from '../../../client/wire/byte-writer.js';
-import { namespaceFrom } from '../../../client/wire/key-range.js';
-import { readDelete, readOne, readPut, readPutWithPrev, readRange } from '../../../client/wire/kv-responses.js';
+import { leaseId, type Revision, revision } from '../../../client/core/ids.ts';
+import { ResponseReader } from '../../../client/wire/response-reader.ts';
+import { MalformedMessage } from '../../../client/wire/byte-reader.ts';
+import { ByteWriter } from '../../../client/wire/byte-writer.ts';
+import { namespaceFrom } from '../../../client/wire/key-range.ts';
+import { readDelete, readOne, readPut, readPutWithPrev, readRange } from '../../../client/wire/kv-responses.ts';
 import {
   writeCompactionRequest,
   writeDeleteRequest,
   writePutRequest,
   writeRangeRequest,
-} from '../../../client/wire/kv-requests.js';
-import { grantAcquire, grantAwait, grantRelease } from '../../../client/wire/grant-wire.js';
-import { leaseGrant, leaseTimeToLive } from '../../../client/wire/lease-wire.js';
-import { readTxn, type TxnOp, writeTxnRequest } from '../../../client/wire/txn-wire.js';
-import { readWatchResponse, watchCreateMessage } from '../../../client/wire/watch-wire.js';
+} from '../../../client/wire/kv-requests.ts';
+import { grantAcquire, grantAwait, grantRelease } from '../../../client/wire/grant-wire.ts';
+import { leaseGrant, leaseTimeToLive } from '../../../client/wire/lease-wire.ts';
+import { readTxn, type TxnOp, writeTxnRequest } from '../../../client/wire/txn-wire.ts';
+import { readWatchResponse, watchCreateMessage } from '../../../client/wire/watch-wire.ts';
 
 const namespace = namespaceFrom('ns/');
 const header = { revision: 77n, clusterId: 2n ** 64n - 1n, memberId: 2n ** 63n, raftTerm: 9n };

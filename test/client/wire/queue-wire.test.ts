@@ -5,13 +5,13 @@ import {
   DispatchRequest,
   EnqueueRequest,
   GroupEnqueueRequest,
-} from '@quorate/proto/etcd/kv.js';
+} from '../../../proto/gen/etcd/kv.ts';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { leaseIdFrom } from '../../../client/core/ids.js';
-import { ByteWriter } from '../../../client/wire/byte-writer.js';
-import { type QueueOp, readQueueResult, writeQueueRequest } from '../../../client/wire/queue-wire.js';
-import { ResponseReader } from '../../../client/wire/response-reader.js';
+import { leaseIdFrom } from '../../../client/core/ids.ts';
+import { ByteWriter } from '../../../client/wire/byte-writer.ts';
+import { type QueueOp, readQueueResult, writeQueueRequest } from '../../../client/wire/queue-wire.ts';
+import { ResponseReader } from '../../../client/wire/response-reader.ts';
 
 const text = fc.string({ unit: 'grapheme' });
 const count = fc.oneof(fc.constant(0), fc.nat(2 ** 32 - 1));

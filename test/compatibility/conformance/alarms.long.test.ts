@@ -3,7 +3,7 @@
  * output. One difference is intended: Quorate still grants leases during a NOSPACE alarm.
  */
 import { Client, credentials } from '@grpc/grpc-js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
+import { ElectionDefinition } from '../../../proto/gen/etcd/election.ts';
 import {
   CompactionRequest,
   DeleteRangeRequest,
@@ -12,19 +12,19 @@ import {
   RangeRequest,
   type RequestOp,
   TxnRequest,
-} from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmType,
   MaintenanceDefinition,
-} from '@quorate/proto/etcd/maintenance.js';
+} from '../../../proto/gen/etcd/maintenance.ts';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Members, newerEtcdFolder, requirePeer, useMembers } from '../../harness/etcd.js';
-import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
-import { callOn } from '../../server/rpc/call-on.js';
-import { comparableOutput, etcdctl } from './etcdctl.js';
+import { type Members, newerEtcdFolder, requirePeer, useMembers } from '../../harness/etcd.ts';
+import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.ts';
+import { callOn } from '../../server/rpc/call-on.ts';
+import { comparableOutput, etcdctl } from './etcdctl.ts';
 
 const MEMBER = 7n;
 /** Reached after about 20 puts, including etcd's own overhead. */

@@ -2,16 +2,16 @@
  * A script of valid and invalid calls about users, roles and permissions, made by every kind of user. Each step depends
  * on the state that the earlier steps leave.
  */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
-import { KVDefinition, type MessageFns } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { AlarmRequest_AlarmAction as AlarmAction, MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { Permission_Type } from '@quorate/proto/etcd/permission.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { ClusterDefinition } from '../../../proto/gen/etcd/cluster.ts';
+import { ElectionDefinition } from '../../../proto/gen/etcd/election.ts';
+import { KVDefinition, type MessageFns } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
+import { AlarmRequest_AlarmAction as AlarmAction, MaintenanceDefinition } from '../../../proto/gen/etcd/maintenance.ts';
+import { Permission_Type } from '../../../proto/gen/etcd/permission.ts';
 
-import { printable } from './printable.js';
+import { printable } from './printable.ts';
 
 /** The sender of a step. `nobody` has no token and `liar` an invalid one; the others use their latest token. */
 export type Who = 'nobody' | 'liar' | 'root' | 'alice' | 'bob' | 'empty';

@@ -2,10 +2,10 @@
  * Runs one script of auth calls against Quorate and etcd. Status codes, error texts and responses must be equal.
  */
 import { describe, expect, it } from 'vitest';
-import { requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { authScript, type Difference, DIFFERENCES, type Step, type Who } from './auth-script.js';
-import { printable } from './printable.js';
+import { requirePeer, targetProgram, useMembers } from '../../harness/etcd.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { authScript, type Difference, DIFFERENCES, type Step, type Who } from './auth-script.ts';
+import { printable } from './printable.ts';
 
 /** A connection to one member, with the tokens of several users. */
 class Session {

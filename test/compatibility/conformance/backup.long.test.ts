@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Etcd3 } from 'etcd3';
 import { afterAll, describe, expect, it } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { Cluster, ClusterMember, until } from '../../harness/cluster.js';
+import { connect } from '../../../client/index.ts';
+import { Cluster, ClusterMember, until } from '../../harness/cluster.ts';
 import {
   isRepeatedOnGrpcJs,
   type MemberSpec,
@@ -13,9 +13,9 @@ import {
   type Program,
   quorateMain,
   requirePeer,
-} from '../../harness/etcd.js';
-import { startProcess } from '../../harness/process.js';
-import { etcdctl } from './etcdctl.js';
+} from '../../harness/etcd.ts';
+import { startProcess } from '../../harness/process.ts';
+import { etcdctl } from './etcdctl.ts';
 
 const KEYS = 2_000;
 const folder = await mkdtemp(join(tmpdir(), 'quorate-backup-'));

@@ -2,15 +2,15 @@
  * Sends every invalid request of bad-requests.ts to Quorate, and to etcd if it survives the request. Each must fail as
  * listed, leave the hash and revision unchanged, and leave the member serving.
  */
-import { HashKVRequest, HashKVResponse } from '@quorate/proto/etcd/maintenance.js';
+import { HashKVRequest, HashKVResponse } from '../../../proto/gen/etcd/maintenance.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { isRepeatedOnGrpcJs, type Program, requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
-import { type RawAnswer, RawClient } from '../../harness/raw-client.js';
-import { type BadRequest, badRequests, type Outcome } from './bad-requests.js';
-import { sendCall } from './call.js';
-import { hostileConnections } from './hostile-connections.js';
-import { plainRange } from './range-generator.js';
-import { plainPut } from './txn-generator.js';
+import { isRepeatedOnGrpcJs, type Program, requirePeer, targetProgram, useMembers } from '../../harness/etcd.ts';
+import { type RawAnswer, RawClient } from '../../harness/raw-client.ts';
+import { type BadRequest, badRequests, type Outcome } from './bad-requests.ts';
+import { sendCall } from './call.ts';
+import { hostileConnections } from './hostile-connections.ts';
+import { plainRange } from './range-generator.ts';
+import { plainPut } from './txn-generator.ts';
 
 const timeoutMs = 60_000;
 const key = Buffer.from('kept');

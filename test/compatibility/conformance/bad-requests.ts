@@ -2,7 +2,7 @@
  * Requests that must be rejected, with the expected status code and text. Where etcd behaves differently, the row
  * records how and why. A request that crashes etcd is not sent to it.
  */
-import { bytesField, nested, repeated, tag, varint, varintField } from './wire.js';
+import { bytesField, nested, repeated, tag, varint, varintField } from './wire.ts';
 
 export type Outcome =
   { readonly kind: 'refused'; readonly code: number; readonly text: string | RegExp } | { readonly kind: 'served' };

@@ -1,8 +1,8 @@
-import type { RequestOp, TxnRequest } from '@quorate/proto/etcd/kv.js';
+import type { RequestOp, TxnRequest } from '../../../proto/gen/etcd/kv.ts';
 import { describe, expect, it } from 'vitest';
-import type { Call } from './call.js';
-import { CallGenerator, sweep } from './call-generator.js';
-import { printable } from './printable.js';
+import type { Call } from './call.ts';
+import { CallGenerator, sweep } from './call-generator.ts';
+import { printable } from './printable.ts';
 
 const history = { revision: 500, compacted: 400 };
 

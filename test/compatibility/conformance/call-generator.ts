@@ -13,11 +13,11 @@
  *
  * Messages over the gRPC size limit are generated. Both servers reject them, with different texts.
  */
-import type { Call } from './call.js';
-import { Draw } from './draw.js';
-import { bigKey, noBytes, openEnd } from './key-space.js';
-import { drawRange, drawRevision, type History, plainRange } from './range-generator.js';
-import { drawDelete, drawnLeases, drawPut, drawTxn, plainPut } from './txn-generator.js';
+import type { Call } from './call.ts';
+import { Draw } from './draw.ts';
+import { bigKey, noBytes, openEnd } from './key-space.ts';
+import { drawRange, drawRevision, type History, plainRange } from './range-generator.ts';
+import { drawDelete, drawnLeases, drawPut, drawTxn, plainPut } from './txn-generator.ts';
 
 /**
  * etcd's --max-request-bytes. It applies to the replicated request, which is up to `framingBytesMax` larger than a put.

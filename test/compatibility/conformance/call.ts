@@ -10,7 +10,7 @@ import {
   RangeResponse,
   TxnRequest,
   TxnResponse,
-} from '@quorate/proto/etcd/kv.js';
+} from '../../../proto/gen/etcd/kv.ts';
 import {
   LeaseGrantRequest,
   LeaseGrantResponse,
@@ -18,8 +18,8 @@ import {
   LeaseRevokeResponse,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
-} from '@quorate/proto/etcd/lease.js';
-import type { RawAnswer } from '../../harness/raw-client.js';
+} from '../../../proto/gen/etcd/lease.ts';
+import type { RawAnswer } from '../../harness/raw-client.ts';
 
 export type Call =
   | { readonly kind: 'range'; readonly request: RangeRequest }

@@ -1,10 +1,10 @@
-import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
+import type { KeyValue } from '../../../proto/gen/etcd/mvcc.ts';
 import { describe, expect, it } from 'vitest';
-import type { Answer, Call } from './call.js';
-import { areEqual } from './comparable.js';
-import { noBytes } from './key-space.js';
-import { plainRange } from './range-generator.js';
-import { plainPut } from './txn-generator.js';
+import type { Answer, Call } from './call.ts';
+import { areEqual } from './comparable.ts';
+import { noBytes } from './key-space.ts';
+import { plainRange } from './range-generator.ts';
+import { plainPut } from './txn-generator.ts';
 
 const header = { clusterId: 11n, memberId: 22n, revision: 33n, raftTerm: 44n };
 const innerHeader = { clusterId: 0n, memberId: 0n, revision: 33n, raftTerm: 0n };

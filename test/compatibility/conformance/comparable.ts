@@ -10,9 +10,9 @@ import type {
   ResponseOp,
   TxnRequest,
   TxnResponse,
-} from '@quorate/proto/etcd/kv.js';
-import type { LeaseTimeToLiveResponse } from '@quorate/proto/etcd/lease.js';
-import type { Answer, Call, Response } from './call.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import type { LeaseTimeToLiveResponse } from '../../../proto/gen/etcd/lease.ts';
+import type { Answer, Call, Response } from './call.ts';
 
 /** Go's sort is stable only up to this many elements, for which it uses insertion sort. */
 const stableSortMax = 12n;

@@ -5,9 +5,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { Etcd3 } from 'etcd3';
 import { describe, expect, it } from 'vitest';
-import { Cluster, until } from '../../harness/cluster.js';
-import { type Program, requirePeer } from '../../harness/etcd.js';
-import { etcdctl } from './etcdctl.js';
+import { Cluster, until } from '../../harness/cluster.ts';
+import { type Program, requirePeer } from '../../harness/etcd.ts';
+import { etcdctl } from './etcdctl.ts';
 
 const waitMs = 60_000;
 const deleted = ['c/deleted', 'c/txn', 'c/revoked', 'c/expired'];

@@ -6,13 +6,13 @@
  * QUORATE_SEED=123 repeats a run, and QUORATE_RUNS=200000 makes it longer.
  */
 import { describe, expect, it } from 'vitest';
-import { type Members, type Program, requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
-import { RawClient } from '../../harness/raw-client.js';
-import type { Caller } from './call.js';
-import { CallGenerator, sweep } from './call-generator.js';
-import { GatewayCaller } from './gateway-caller.js';
-import { Lockstep } from './lockstep.js';
-import { firstSeed, runs } from '../../harness/seed.js';
+import { type Members, type Program, requirePeer, targetProgram, useMembers } from '../../harness/etcd.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import type { Caller } from './call.ts';
+import { CallGenerator, sweep } from './call-generator.ts';
+import { GatewayCaller } from './gateway-caller.ts';
+import { Lockstep } from './lockstep.ts';
+import { firstSeed, runs } from '../../harness/seed.ts';
 
 const seed = firstSeed();
 const calls = runs({ always: 1_200, nightly: 100_000 });

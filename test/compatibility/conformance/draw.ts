@@ -1,5 +1,5 @@
 /** Seeded random choices for the call generators. */
-import { type Random, seededRandom } from '../../../server/lib/random.js';
+import { type Random, seededRandom } from '../../../server/lib/random.ts';
 
 export class Draw {
   readonly #random: Random;

@@ -4,7 +4,7 @@
  */
 import { Etcd3, EtcdLeaseInvalidError, type IOptions } from 'etcd3';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { isRepeatedOnGrpcJs, requirePeer, startMembers, targetProgram, useMembers } from '../../harness/etcd.js';
+import { isRepeatedOnGrpcJs, requirePeer, startMembers, targetProgram, useMembers } from '../../harness/etcd.ts';
 
 const timeoutMs = 60_000;
 const parallelPuts = 100;

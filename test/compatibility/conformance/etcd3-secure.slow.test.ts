@@ -2,9 +2,9 @@
 import { rmSync } from 'node:fs';
 import { Etcd3, type IOptions } from 'etcd3';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createConfig, startServer } from '../../../server/index.js';
-import type { RunningServer } from '../../../server/host/running-server.js';
-import { Authority } from '../../harness/certificates.js';
+import { createConfig, startServer } from '../../../server/index.ts';
+import type { RunningServer } from '../../../server/host/running-server.ts';
+import { Authority } from '../../harness/certificates.ts';
 
 const authority = new Authority();
 const { certFile, keyFile } = authority.issue('member');

@@ -4,13 +4,13 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials } from '@grpc/grpc-js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { ElectionDefinition } from '../../../proto/gen/etcd/election.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
 import { describe, expect, it } from 'vitest';
-import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.js';
-import { requirePeer, targetProgram } from '../../harness/etcd.js';
-import { callOn } from '../../server/rpc/call-on.js';
-import { EtcdctlProcess } from './etcdctl-process.js';
+import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.ts';
+import { requirePeer, targetProgram } from '../../harness/etcd.ts';
+import { callOn } from '../../server/rpc/call-on.ts';
+import { EtcdctlProcess } from './etcdctl-process.ts';
 
 /** Allows two elections between keepalives, in case of a split vote. */
 const ttlSeconds = 6;

@@ -3,11 +3,11 @@
  * exit codes must be equal. The steps of a script rotate through the members.
  */
 import { describe, expect, it } from 'vitest';
-import { type Members, requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
-import { isNightly } from '../../harness/seed.js';
-import { grpcServer } from '../../server/rpc/server-under-test.js';
-import { type CommandOutput, comparableOutput, etcdctl } from './etcdctl.js';
-import { type Step, stepGroups } from './etcdctl-steps.js';
+import { type Members, requirePeer, targetProgram, useMembers } from '../../harness/etcd.ts';
+import { isNightly } from '../../harness/seed.ts';
+import { grpcServer } from '../../server/rpc/server-under-test.ts';
+import { type CommandOutput, comparableOutput, etcdctl } from './etcdctl.ts';
+import { type Step, stepGroups } from './etcdctl-steps.ts';
 
 const memberNumbers = [1, 2, 3];
 /** Each round starts the rotation at another member, so three rounds run every step at every member. */

@@ -1,7 +1,7 @@
 /** Runs etcdctl against a cluster, and normalizes its output so that two clusters can be compared. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import type { Members } from '../../harness/etcd.js';
+import type { Members } from '../../harness/etcd.ts';
 
 const timeoutMs = 30_000;
 

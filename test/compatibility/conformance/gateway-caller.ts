@@ -6,9 +6,9 @@ import { Agent, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
 import { type DescMessage, fromBinary, fromJson, type JsonValue, toBinary, toJson } from '@bufbuild/protobuf';
-import { gatewayMethods } from '../../../server/http/gateway/methods.js';
-import type { RawAnswer } from '../../harness/raw-client.js';
-import type { Caller } from './call.js';
+import { gatewayMethods } from '../../../server/http/gateway/methods.ts';
+import type { RawAnswer } from '../../harness/raw-client.ts';
+import type { Caller } from './call.ts';
 
 /** The gateway's methods, by gRPC method path. */
 const methods = new Map([...gatewayMethods()].map(([url, method]) => [method.path, { url, ...method }]));
@@ -19,9 +19,12 @@ const longIntegers = /"(limit|lease|version|ID|TTL|\w*revision|\w*Revision)":"(-
 export class GatewayCaller implements Caller {
   readonly #agent = new Agent({ keepAlive: true, maxSockets: 1 });
   #sent = 0;
+  readonly endpoint: string;
 
   /** `endpoint` is host:port. */
-  constructor(readonly endpoint: string) {}
+  constructor(endpoint: string) {
+    this.endpoint = endpoint;
+  }
 
   /** Rejects if the response is not in the format of etcd's gateway. */
   async call(path: string, message: Uint8Array): Promise<RawAnswer> {

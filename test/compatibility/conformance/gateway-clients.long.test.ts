@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { requirePeer } from '../../harness/etcd.js';
-import { needs, needsNightly, needsLinux } from '../../harness/requirements.js';
+import { requirePeer } from '../../harness/etcd.ts';
+import { needs, needsNightly, needsLinux } from '../../harness/requirements.ts';
 
 const run = promisify(execFile);
-const quorate = resolve(import.meta.dirname, '../../../server/dist/quorate.cjs');
+const quorate = resolve(import.meta.dirname, '../../../dist/server/quorate.cjs');
 const script = (name: string): string => join(import.meta.dirname, 'gateway-clients', `${name}.sh`);
 const isPossible = needsNightly() && needsLinux() && needs('root', process.getuid?.() === 0) && requirePeer('quorate');
 

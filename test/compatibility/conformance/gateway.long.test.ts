@@ -6,7 +6,7 @@
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it } from 'vitest';
-import { requirePeer, useMembers } from '../../harness/etcd.js';
+import { requirePeer, useMembers } from '../../harness/etcd.ts';
 
 interface HttpResponse {
   readonly status: number | undefined;

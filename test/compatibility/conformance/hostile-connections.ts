@@ -5,7 +5,7 @@
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { bytesField } from './wire.js';
+import { bytesField } from './wire.ts';
 
 const waitTimeoutMs = 10_000;
 const bombBytes = 64 * 1024 * 1024;

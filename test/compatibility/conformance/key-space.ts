@@ -2,7 +2,7 @@
  * The keys, range ends and values of generated calls. There are few, so that calls collide, and they are unusual, so
  * that byte order, prefixes and the special range ends are all covered.
  */
-import type { Draw } from './draw.js';
+import type { Draw } from './draw.ts';
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 

@@ -6,9 +6,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ApiServer, type KubeEvent, type KubeObject } from '../../harness/api-server.js';
-import { Cluster, until } from '../../harness/cluster.js';
-import { requirePeer, targetProgram } from '../../harness/etcd.js';
+import { ApiServer, type KubeEvent, type KubeObject } from '../../harness/api-server.ts';
+import { Cluster, until } from '../../harness/cluster.ts';
+import { requirePeer, targetProgram } from '../../harness/etcd.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const TIMEOUT_MS = 120_000;

@@ -6,19 +6,19 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, credentials } from '@grpc/grpc-js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
-import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
+import { ClusterDefinition } from '../../../proto/gen/etcd/cluster.ts';
+import { ElectionDefinition } from '../../../proto/gen/etcd/election.ts';
+import { KVDefinition, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
+import { MaintenanceDefinition } from '../../../proto/gen/etcd/maintenance.ts';
+import { WatchDefinition } from '../../../proto/gen/etcd/watch.ts';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { planMembers, requirePeer, startMember, untilServing } from '../../harness/etcd.js';
-import { until } from '../../harness/cluster.js';
-import { OpenStream } from '../../server/rpc/call-on.js';
-import { serveMember } from '../../server/rpc/served-member.js';
-import { etcdctl } from './etcdctl.js';
+import { planMembers, requirePeer, startMember, untilServing } from '../../harness/etcd.ts';
+import { until } from '../../harness/cluster.ts';
+import { OpenStream } from '../../server/rpc/call-on.ts';
+import { serveMember } from '../../server/rpc/served-member.ts';
+import { etcdctl } from './etcdctl.ts';
 
 const services = [
   KVDefinition,

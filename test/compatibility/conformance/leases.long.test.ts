@@ -17,12 +17,12 @@ import {
   LeaseRevokeResponse,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
-} from '@quorate/proto/etcd/lease.js';
-import { StatusRequest, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
+} from '../../../proto/gen/etcd/lease.ts';
+import { StatusRequest, StatusResponse } from '../../../proto/gen/etcd/maintenance.ts';
 import { describe, expect, it } from 'vitest';
-import { type Members, requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { type CommandOutput, comparableOutput, etcdctl } from './etcdctl.js';
+import { type Members, requirePeer, targetProgram, useMembers } from '../../harness/etcd.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { type CommandOutput, comparableOutput, etcdctl } from './etcdctl.ts';
 
 const memberNumbers = [1, 2, 3];
 const timeoutMs = 120_000;

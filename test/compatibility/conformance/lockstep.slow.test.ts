@@ -1,10 +1,10 @@
-import { PutResponse, RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { PutResponse, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
 import { describe, expect, it } from 'vitest';
-import type { RawAnswer } from '../../harness/raw-client.js';
-import type { Caller } from './call.js';
-import { Lockstep } from './lockstep.js';
-import { plainRange } from './range-generator.js';
-import { plainPut } from './txn-generator.js';
+import type { RawAnswer } from '../../harness/raw-client.ts';
+import type { Caller } from './call.ts';
+import { Lockstep } from './lockstep.ts';
+import { plainRange } from './range-generator.ts';
+import { plainPut } from './txn-generator.ts';
 
 const header = { clusterId: 1n, memberId: 1n, revision: 2n, raftTerm: 1n };
 const putAnswer: RawAnswer = {

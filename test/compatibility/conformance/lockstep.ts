@@ -1,8 +1,8 @@
 /** Sends each call to two servers at once, waits for both responses, and stops at the first difference. */
-import { type Answer, type Call, type Caller, type Response, revisionOf, sendCall } from './call.js';
-import { areEqual } from './comparable.js';
-import { printable } from './printable.js';
-import type { History } from './range-generator.js';
+import { type Answer, type Call, type Caller, type Response, revisionOf, sendCall } from './call.ts';
+import { areEqual } from './comparable.ts';
+import { printable } from './printable.ts';
+import type { History } from './range-generator.ts';
 
 const shownCallsBefore = 8;
 /** With more keys than this, etcd leaves the order of equally sorted keys unspecified. */
@@ -16,12 +16,14 @@ export class Lockstep {
   readonly #before: (readonly [Call, Answer])[] = [];
   #history: History = { revision: 1, compacted: -1 };
   #sent = 0;
+  readonly expected: Caller;
+  readonly actual: Caller;
 
   /** `expected` is the reference, `actual` the member under test; both must start empty. */
-  constructor(
-    readonly expected: Caller,
-    readonly actual: Caller,
-  ) {}
+  constructor(expected: Caller, actual: Caller) {
+    this.expected = expected;
+    this.actual = actual;
+  }
 
   get history(): History {
     return this.#history;

@@ -1,7 +1,7 @@
 /** Tests the errors and lease TTLs that the etcd API returns during leader failures, as etcd's integration tests do. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.js';
+import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.ts';
 
 const OPTIONS = { program: 'quorate' } as const;
 

@@ -1,8 +1,8 @@
 /** Runs etcdctl's member commands against three members of Quorate and of etcd. Output and exit codes must be equal. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { type Members, requirePeer, useMembers } from '../../harness/etcd.js';
-import { comparableOutput, etcdctl } from './etcdctl.js';
+import { type Members, requirePeer, useMembers } from '../../harness/etcd.ts';
+import { comparableOutput, etcdctl } from './etcdctl.ts';
 
 interface Target {
   readonly cluster: Members;

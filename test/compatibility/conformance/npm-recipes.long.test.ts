@@ -12,8 +12,8 @@ import {
   type Lock,
 } from 'etcd3';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.js';
-import { requirePeer, targetProgram } from '../../harness/etcd.js';
+import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.ts';
+import { requirePeer, targetProgram } from '../../harness/etcd.ts';
 
 const ttlSeconds = 4;
 const waitTimeoutMs = 25_000;

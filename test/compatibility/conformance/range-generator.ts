@@ -1,7 +1,7 @@
 /** Draws Range requests: every range form, limit, revision, order and filter, well-formed or not. */
-import type { RangeRequest } from '@quorate/proto/etcd/kv.js';
-import type { Draw } from './draw.js';
-import { drawKey, drawRangeEnd, noBytes, openEnd } from './key-space.js';
+import type { RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import type { Draw } from './draw.ts';
+import { drawKey, drawRangeEnd, noBytes, openEnd } from './key-space.ts';
 
 /** The state of the store as seen in the responses so far. The generator aims at its boundary values. */
 export interface History {

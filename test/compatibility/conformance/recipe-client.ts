@@ -3,14 +3,14 @@
  * must agree. Only IDs that the server chose are masked.
  */
 import { type CallOptions, Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { ElectionDefinition, type LeaderKey, LeaderRequest, LeaderResponse } from '@quorate/proto/etcd/election.js';
-import { KVDefinition, DeleteRangeRequest, PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { decodeMessage, encodeMessage } from '../../../server/rpc/framing/codec.js';
-import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
-import { until } from '../../harness/cluster.js';
+import { ElectionDefinition, type LeaderKey, LeaderRequest, LeaderResponse } from '../../../proto/gen/etcd/election.ts';
+import { KVDefinition, DeleteRangeRequest, PutRequest, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
+import type { KeyValue } from '../../../proto/gen/etcd/mvcc.ts';
+import { decodeMessage, encodeMessage } from '../../../server/rpc/framing/codec.ts';
+import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.ts';
+import { until } from '../../harness/cluster.ts';
 
 const timeoutMs = 20_000;
 /** A lease ID with this many digits was chosen by the server. The suites use shorter IDs. */

@@ -4,9 +4,9 @@
  * order. QUORATE_TARGET=etcd runs only the elections against etcd, whose lock waiters can fail on a leader change.
  */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.js';
-import { requirePeer, targetProgram } from '../../harness/etcd.js';
-import { RecipeClient, type PendingCall } from './recipe-client.js';
+import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.ts';
+import { requirePeer, targetProgram } from '../../harness/etcd.ts';
+import { RecipeClient, type PendingCall } from './recipe-client.ts';
 
 const timeoutMs = 90_000;
 const waitTimeoutMs = 25_000;

@@ -5,9 +5,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { Cluster, until } from '../../harness/cluster.js';
-import { type Program, requirePeer } from '../../harness/etcd.js';
-import { type LeaderKeyFields, RecipeClient, type PendingCall } from './recipe-client.js';
+import { Cluster, until } from '../../harness/cluster.ts';
+import { type Program, requirePeer } from '../../harness/etcd.ts';
+import { type LeaderKeyFields, RecipeClient, type PendingCall } from './recipe-client.ts';
 
 const quietMs = 300;
 const timeoutMs = 80_000;
@@ -15,12 +15,11 @@ const timeoutMs = 80_000;
 /** A client of Quorate or etcd that records the responses. */
 class RecordingClient extends RecipeClient {
   readonly recorded: string[] = [];
+  readonly program: Program;
 
-  constructor(
-    readonly program: Program,
-    endpoint: string,
-  ) {
+  constructor(program: Program, endpoint: string) {
     super(endpoint);
+    this.program = program;
   }
 
   async record(answer: string | Promise<string> | PendingCall): Promise<string> {

@@ -2,21 +2,21 @@
  * Sends random key requests from random users. Quorate must allow the same ones as etcd, except where etcd omits a
  * check.
  */
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { KVDefinition } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { bytesFrom } from '../../../server/lib/bytes.js';
-import { type Method, pathOf } from '../../integration/auth/call-rules.js';
-import { type Accounts, randomAccounts } from '../../integration/auth/accounts.js';
-import { callOf, setupCalls, type EncodedCall, loginCall, tokenIn } from '../../integration/auth/account-calls.js';
-import { ArgumentGenerator } from '../../integration/auth/argument-generator.js';
-import { OPEN_END, type Span } from '../../integration/auth/key-space.js';
-import * as kv from '../../integration/auth/kv-requests.js';
-import { requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { firstSeed, runs } from '../../harness/seed.js';
-import { pick, streamOf } from '../../../testing/virtual/draws.js';
-import { printable } from './printable.js';
+import { bytesFrom } from '../../../server/lib/bytes.ts';
+import { type Method, pathOf } from '../../integration/auth/call-rules.ts';
+import { type Accounts, randomAccounts } from '../../integration/auth/accounts.ts';
+import { callOf, setupCalls, type EncodedCall, loginCall, tokenIn } from '../../integration/auth/account-calls.ts';
+import { ArgumentGenerator } from '../../integration/auth/argument-generator.ts';
+import { OPEN_END, type Span } from '../../integration/auth/key-space.ts';
+import * as kv from '../../integration/auth/kv-requests.ts';
+import { requirePeer, targetProgram, useMembers } from '../../harness/etcd.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { firstSeed, runs } from '../../harness/seed.ts';
+import { pick, streamOf } from '../../../testing/virtual/draws.ts';
+import { printable } from './printable.ts';
 
 const KV = KVDefinition.methods;
 

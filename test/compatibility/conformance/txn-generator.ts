@@ -9,10 +9,10 @@ import type {
   RangeRequest,
   RequestOp,
   TxnRequest,
-} from '@quorate/proto/etcd/kv.js';
-import type { Draw } from './draw.js';
-import { drawKey, drawRangeEnd, drawValue, noBytes, openEnd, prefixEnd } from './key-space.js';
-import { drawRange, type History, plainRange } from './range-generator.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import type { Draw } from './draw.ts';
+import { drawKey, drawRangeEnd, drawValue, noBytes, openEnd, prefixEnd } from './key-space.ts';
+import { drawRange, type History, plainRange } from './range-generator.ts';
 
 /** etcd's --max-txn-ops. */
 const opsMax = 128;

@@ -4,9 +4,9 @@
  */
 import { Etcd3, type Watcher } from 'etcd3';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Cluster, until } from '../../harness/cluster.js';
-import { requirePeer, targetProgram } from '../../harness/etcd.js';
-import { EtcdctlProcess } from './etcdctl-process.js';
+import { Cluster, until } from '../../harness/cluster.ts';
+import { requirePeer, targetProgram } from '../../harness/etcd.ts';
+import { EtcdctlProcess } from './etcdctl-process.ts';
 
 const keysBeforeDeath = 40;
 const keysAfterDeath = 160;

@@ -5,14 +5,14 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials } from '@grpc/grpc-js';
-import { CompactionRequest, DeleteRangeRequest, PutRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
-import { Event_DeleteCause } from '@quorate/proto/etcd/mvcc.js';
-import { LeaseGrantRequest, LeaseRevokeRequest } from '@quorate/proto/etcd/lease.js';
+import { CompactionRequest, DeleteRangeRequest, PutRequest, TxnRequest } from '../../../proto/gen/etcd/kv.ts';
+import { Event_DeleteCause } from '../../../proto/gen/etcd/mvcc.ts';
+import { LeaseGrantRequest, LeaseRevokeRequest } from '../../../proto/gen/etcd/lease.ts';
 import { describe, expect, it, vi } from 'vitest';
-import { Cluster } from '../../harness/cluster.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { inWords, WatchClient } from '../../server/rpc/watch-client.js';
+import { Cluster } from '../../harness/cluster.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { inWords, WatchClient } from '../../server/rpc/watch-client.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 const quietMs = 400;

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { installKubernetesTools } from '../../deploy/kubernetes-tools.js';
-import { brokenRules } from '../../deploy/manifest-rules.js';
-import { objectsIn, type Rendered } from '../../deploy/rendered-objects.js';
-import { needsHistory, releaseSources } from './old-release.js';
+import { installKubernetesTools } from '../../deploy/kubernetes-tools.ts';
+import { brokenRules } from '../../deploy/manifest-rules.ts';
+import { objectsIn, type Rendered } from '../../deploy/rendered-objects.ts';
+import { needsHistory, releaseSources } from './old-release.ts';
 
 const CHART = 'deploy/helm/quorate';
 const currentChart = resolve(import.meta.dirname, '../../..', CHART);

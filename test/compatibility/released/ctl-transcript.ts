@@ -1,8 +1,8 @@
 /** Reads a recorded `quoratectl` transcript, and compares the parts of a result that scripts depend on. */
 import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
-import { exitCodes } from '../../../ctl/core/exit.js';
-import type { Outcome } from '../../ctl/fake-host.js';
+import { exitCodes } from '../../../ctl/core/exit.ts';
+import type { Outcome } from '../../ctl/fake-host.ts';
 
 export interface RecordedCommand extends Omit<Outcome, 'bytes'> {
   readonly command: string;

@@ -6,13 +6,13 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../../client/index.js';
-import { createConfig } from '../../../server/config/config.js';
-import type { RunningServer } from '../../../server/host/running-server.js';
-import { startServer } from '../../../server/server.js';
-import { cases, three } from '../../ctl/fake-clusters.js';
-import { runCtl } from '../../ctl/fake-host.js';
-import { type FakeMember, FakeMembers } from '../../ctl/fake-members.js';
+import { type Client, connect } from '../../../client/index.ts';
+import { createConfig } from '../../../server/config/config.ts';
+import type { RunningServer } from '../../../server/host/running-server.ts';
+import { startServer } from '../../../server/server.ts';
+import { cases, three } from '../../ctl/fake-clusters.ts';
+import { runCtl } from '../../ctl/fake-host.ts';
+import { type FakeMember, FakeMembers } from '../../ctl/fake-members.ts';
 import {
   begunTerm,
   startFeeds,
@@ -24,11 +24,11 @@ import {
   storeServices,
   storeWorkSet,
   unrenewed,
-} from '../../ctl/transcript-fixtures.js';
-import { splitCommand } from '../../ctl/transcript.js';
-import { freePort } from '../../harness/ports.js';
-import { expectCompatible, readTranscript, type RecordedCommand } from './ctl-transcript.js';
-import { needsHistory, releaseSources } from './old-release.js';
+} from '../../ctl/transcript-fixtures.ts';
+import { splitCommand } from '../../ctl/transcript.ts';
+import { freePort } from '../../harness/ports.ts';
+import { expectCompatible, readTranscript, type RecordedCommand } from './ctl-transcript.ts';
+import { needsHistory, releaseSources } from './old-release.ts';
 
 interface Member {
   readonly server: RunningServer;

@@ -1,12 +1,12 @@
 /** `quoratectl events`, `doctor` and the console against members of the previous release, before and during an upgrade. */
 import { describe, expect, it } from 'vitest';
-import { connect } from '../../../client/index.js';
-import type { Table, ViewReply } from '../../../console/protocol.js';
-import { runCtl } from '../../ctl/fake-host.js';
-import { isCriticalOnlyForLatency } from '../../harness/busy-machine.js';
-import { type ClusterMember, withCluster } from '../../harness/cluster.js';
-import { quorateMain, requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.js';
+import { connect } from '../../../client/index.ts';
+import type { Table, ViewReply } from '../../../console/protocol.ts';
+import { runCtl } from '../../ctl/fake-host.ts';
+import { isCriticalOnlyForLatency } from '../../harness/busy-machine.ts';
+import { type ClusterMember, withCluster } from '../../harness/cluster.ts';
+import { quorateMain, requirePeer } from '../../harness/etcd.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.ts';
 
 async function ctl({ spec }: ClusterMember, line: string): Promise<string> {
   const { output, errors, code } = await runCtl(line.split(' '), { environment: { QUORATE_ENDPOINTS: spec.endpoint } });

@@ -5,10 +5,10 @@ import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'n
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type DocBlock, markdownFiles, runnableBlocks } from '../../client/doc-blocks.js';
-import { expectExamplesToRun } from '../../client/run-examples.js';
-import { requirePeer, useMembers } from '../../harness/etcd.js';
-import { needsHistory, releaseSources } from './old-release.js';
+import { type DocBlock, markdownFiles, runnableBlocks } from '../../client/doc-blocks.ts';
+import { expectExamplesToRun } from '../../client/run-examples.ts';
+import { requirePeer, useMembers } from '../../harness/etcd.ts';
+import { needsHistory, releaseSources } from './old-release.ts';
 
 /**
  * The programs that may break, each with its upgrade step in CHANGELOG.md. A block is named by its page and its position

@@ -1,8 +1,8 @@
 /** Runs the current SDK and migration on a database that has the PostgreSQL functions of a release. */
 import { existsSync } from 'node:fs';
 import { describe, it, onTestFinished, vi } from 'vitest';
-import { requireDatabase, useDatabase } from '../../client/integrations/fence/databases.js';
-import { checkSample, releasedFile, RELEASES } from './released-data.js';
+import { requireDatabase, useDatabase } from '../../client/integrations/fence/databases.ts';
+import { checkSample, releasedFile, RELEASES } from './released-data.ts';
 
 const releases = RELEASES.filter((release) => existsSync(releasedFile(release, 'fence.sql')));
 

@@ -3,11 +3,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { memberArguments, type MemberSpec, planMembers, quorateMain, untilServing } from '../../harness/etcd.js';
-import { startProcess } from '../../harness/process.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.js';
-import { StoreView } from './store-view.js';
+import { connect } from '../../../client/index.ts';
+import { memberArguments, type MemberSpec, planMembers, quorateMain, untilServing } from '../../harness/etcd.ts';
+import { startProcess } from '../../harness/process.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.ts';
+import { StoreView } from './store-view.ts';
 
 const PATIENT = { timeout: 60_000, connectTimeout: 60_000 };
 

@@ -4,10 +4,10 @@ import { fastifyCompress } from '@fastify/compress';
 import { fastifyEtag } from '@fastify/etag';
 import { fastify, type FastifyInstance } from 'fastify';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import * as currentPlugin from '../../../client/integrations/fastify/index.js';
-import { CARD, mask } from '../../client/integrations/frameworks/fastify-cases.js';
-import { requirePeer, useMembers } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
+import * as currentPlugin from '../../../client/integrations/fastify/index.ts';
+import { CARD, mask } from '../../client/integrations/frameworks/fastify-cases.ts';
+import { requirePeer, useMembers } from '../../harness/etcd.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.ts';
 
 const ROUTES = ['/json', '/bytes', '/empty', '/compressed', '/masked'];
 

@@ -3,11 +3,11 @@
  * No call may fail, and `check` compares the clients' results with the store.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type * as Sdk from '@quorate/client';
-import { type Client, type Grant, revision, type Watch } from '@quorate/client';
+import type * as Sdk from '../../../client/index.ts';
+import { type Client, type Grant, revision, type Watch } from '../../../client/index.ts';
 import { expect } from 'vitest';
-import { until } from '../../harness/cluster.js';
-import { isNightly } from '../../harness/seed.js';
+import { until } from '../../harness/cluster.ts';
+import { isNightly } from '../../harness/seed.ts';
 
 const WRITER = 'writer/';
 /** Long enough that no call times out on a busy machine. */

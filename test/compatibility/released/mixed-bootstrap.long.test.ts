@@ -3,10 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { memberArguments, planMembers, quorateMain, untilServing } from '../../harness/etcd.js';
-import { startProcess } from '../../harness/process.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.js';
+import { connect } from '../../../client/index.ts';
+import { memberArguments, planMembers, quorateMain, untilServing } from '../../harness/etcd.ts';
+import { startProcess } from '../../harness/process.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.ts';
 
 it.runIf(needsHistory()).each([1, 2])(
   'three members, %i of them of the previous release, bootstrap one cluster, which keeps its ID when each changes its release',

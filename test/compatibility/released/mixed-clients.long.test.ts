@@ -1,12 +1,12 @@
 /** A client of the previous release and a current one share locks, barriers and schedules, on members of either. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect, type CronRun, put } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { aborted, never } from '../../client/fixture.js';
-import { runCtl } from '../../ctl/fake-host.js';
-import { Cluster, type ClusterOptions } from '../../harness/cluster.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
+import { type Client, connect, type CronRun, put } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { aborted, never } from '../../client/fixture.ts';
+import { runCtl } from '../../ctl/fake-host.ts';
+import { Cluster, type ClusterOptions } from '../../harness/cluster.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.ts';
 
 type Version = 'previous' | 'current';
 

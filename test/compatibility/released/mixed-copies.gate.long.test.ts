@@ -9,22 +9,22 @@ import { NestFactory } from '@nestjs/core';
 import { fastify } from 'fastify';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { clusterCron } from '../../../client/cron-index.js';
-import * as sdk from '../../../client/index.js';
-import { fastifyQuorate } from '../../../client/integrations/fastify/index.js';
+import { clusterCron } from '../../../client/cron-index.ts';
+import * as sdk from '../../../client/index.ts';
+import { fastifyQuorate } from '../../../client/integrations/fastify/index.ts';
 import {
   ClusterCron,
   currentLock,
   LeaderOnly,
   QuorateModule,
   WithLock,
-} from '../../../client/integrations/nestjs/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { never } from '../../client/fixture.js';
-import { failWith } from '../../console/incidents.js';
-import { startTimedMember } from '../../console/timed-member.js';
-import { isGate } from '../../harness/seed.js';
-import { needsHistory, releasedSdk } from './old-release.js';
+} from '../../../client/integrations/nestjs/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { never } from '../../client/fixture.ts';
+import { failWith } from '../../console/incidents.ts';
+import { startTimedMember } from '../../console/timed-member.ts';
+import { isGate } from '../../harness/seed.ts';
+import { needsHistory, releasedSdk } from './old-release.ts';
 
 const loadBuiltSdk = (): typeof sdk => createRequire(import.meta.url)('../../../dist/cjs/client/index.js');
 /** The gate omits the previous release, whose build takes a minute. */

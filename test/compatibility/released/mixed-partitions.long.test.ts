@@ -1,10 +1,10 @@
 /** Partition workers of the previous release and of this build share one set, on members of either release. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import * as current from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { Cluster } from '../../harness/cluster.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
+import * as current from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { Cluster } from '../../harness/cluster.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.ts';
 
 const COUNT = 12;
 const PATIENT = { timeout: 120_000 };

@@ -1,11 +1,11 @@
 /** Batches, groups, limits and schedules of queues beside the members and the SDK of the previous release. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, type Job, type ProcessOptions, type Queue } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.js';
-import { quorateMain, requirePeer, useMembers } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
+import { type Client, connect, type Job, type ProcessOptions, type Queue } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.ts';
+import { quorateMain, requirePeer, useMembers } from '../../harness/etcd.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.ts';
 
 const PATIENT = { timeout: 60_000 };
 const BACKLOG = 600;

@@ -4,15 +4,14 @@
  */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { build, type Plugin } from 'esbuild';
-import type * as Sdk from '../../../client/index.js';
-import { cacheFolder } from '../../harness/cached-folder.js';
-import { npmEnvironment } from '../../harness/package.js';
-import { needsInstalled } from '../../harness/requirements.js';
+import type * as Sdk from '../../../client/index.ts';
+import { cacheFolder } from '../../harness/cached-folder.ts';
+import { npmEnvironment } from '../../harness/package.ts';
+import { needsInstalled } from '../../harness/requirements.ts';
 
 const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../../..');
@@ -61,11 +60,6 @@ export async function releasedSdk(): Promise<typeof Sdk> {
       return run(join(repository, 'node_modules/.bin/tsc'), ['-p', project, '--noCheck', ...output]);
     };
     await compile(join(client, '../common/tsconfig.client.json'), join(folder, 'common'));
-    // Under Vitest's condition `quorate-source`, the release's own mapping leads to a workspace that is not installed.
-    await writeFile(
-      join(folder, 'package.json'),
-      JSON.stringify({ type: 'module', imports: { '#common/*': './common/*' } }),
-    );
     await compile(client, folder);
   });
   return (await import(join(client, 'dist/index.js'))) as typeof Sdk;

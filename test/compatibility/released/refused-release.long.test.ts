@@ -1,10 +1,10 @@
 /** This build refuses the members of 0.10.0, and its log names the remedy: an upgrade with all members stopped. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { withCluster } from '../../harness/cluster.js';
-import { quorateMain, requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, REFUSED_RELEASE } from './old-release.js';
+import { connect } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { withCluster } from '../../harness/cluster.ts';
+import { quorateMain, requirePeer } from '../../harness/etcd.ts';
+import { buildRelease, needsHistory, REFUSED_RELEASE } from './old-release.ts';
 
 const REFUSAL = /runs a release before 0\.11\.0.*stop all members, upgrade them together, and start them again/;
 const PATIENT = { timeout: 120_000, connectTimeout: 120_000, logger: silentLogger };

@@ -4,12 +4,12 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { connect } from '@quorate/client';
+import { connect } from '../../../client/index.ts';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { runCtl } from '../../ctl/fake-host.js';
-import { until } from '../../harness/cluster.js';
+import { runCtl } from '../../ctl/fake-host.ts';
+import { until } from '../../harness/cluster.ts';
 import {
   type MemberSpec,
   planMembers,
@@ -17,13 +17,13 @@ import {
   requirePeer,
   startMember,
   untilServing,
-} from '../../harness/etcd.js';
-import { freePort } from '../../harness/ports.js';
-import type { RunningProcess } from '../../harness/process.js';
-import { needsRocksdb } from '../../harness/rocksdb.js';
-import { isGate } from '../../harness/seed.js';
-import { checkSample, recordedStore, releasedFile, RELEASES, unpackMembers } from './released-data.js';
-import { StoreView } from './store-view.js';
+} from '../../harness/etcd.ts';
+import { freePort } from '../../harness/ports.ts';
+import type { RunningProcess } from '../../harness/process.ts';
+import { needsRocksdb } from '../../harness/rocksdb.ts';
+import { isGate } from '../../harness/seed.ts';
+import { checkSample, recordedStore, releasedFile, RELEASES, unpackMembers } from './released-data.ts';
+import { StoreView } from './store-view.ts';
 
 const run = promisify(execFile);
 const timeoutMs = 180_000;

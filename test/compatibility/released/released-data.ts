@@ -7,8 +7,8 @@ import { mkdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'vitest';
-import type { MemberSpec } from '../../harness/etcd.js';
-import { freePort } from '../../harness/ports.js';
+import type { MemberSpec } from '../../harness/etcd.ts';
+import { freePort } from '../../harness/ports.ts';
 
 const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../../..');

@@ -2,13 +2,13 @@
  * Upgrades a running cluster from the previous release to this build and back, one member at a time, while clients of
  * both SDKs write and hold locks. No call may fail. QUORATE_NIGHTLY=1 repeats this ten times.
  */
-import * as currentSdk from '@quorate/client';
+import * as currentSdk from '../../../client/index.ts';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { type Cluster, withCluster } from '../../harness/cluster.js';
-import { quorateMain, requirePeer } from '../../harness/etcd.js';
-import { runs } from '../../harness/seed.js';
-import { Load } from './load.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
+import { type Cluster, withCluster } from '../../harness/cluster.ts';
+import { quorateMain, requirePeer } from '../../harness/etcd.ts';
+import { runs } from '../../harness/seed.ts';
+import { Load } from './load.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.ts';
 
 const buildTimeoutMs = 600_000;
 const times = runs({ always: 1, nightly: 10 });

@@ -2,10 +2,10 @@
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, connect, type Job, type Partition } from '../../../client/index.js';
-import { withCluster } from '../../harness/cluster.js';
-import { quorateMain, requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
+import { type Client, connect, type Job, type Partition } from '../../../client/index.ts';
+import { withCluster } from '../../harness/cluster.ts';
+import { quorateMain, requirePeer } from '../../harness/etcd.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.ts';
 
 const PATIENT = { timeout: 60_000 };
 const WORKER = { ttl: 60_000 };

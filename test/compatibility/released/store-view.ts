@@ -1,17 +1,17 @@
 /** Reads a member's keys, leases and grants, in the format of the responses recorded from earlier releases. */
-import { RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
-import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
-import { LeaseLeasesRequest, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.js';
-import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse } from '@quorate/proto/etcd/lease.js';
-import { HashKVRequest, HashKVResponse } from '@quorate/proto/etcd/maintenance.js';
+import { RangeRequest, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
+import type { KeyValue } from '../../../proto/gen/etcd/mvcc.ts';
+import { LeaseLeasesRequest, LeaseLeasesResponse } from '../../../proto/gen/etcd/lease.ts';
+import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse } from '../../../proto/gen/etcd/lease.ts';
+import { HashKVRequest, HashKVResponse } from '../../../proto/gen/etcd/maintenance.ts';
 import {
   GrantDescribeRequest,
   GrantDescribeResponse,
   GrantReleaseRequest,
   GrantReleaseResponse,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import { RawClient } from '../../harness/raw-client.js';
-import type { RecordedKey, RecordedStore } from './released-data.js';
+} from '../../../proto/gen/quorate/v1/coordination.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import type { RecordedKey, RecordedStore } from './released-data.ts';
 
 interface Codec<Request, Response> {
   readonly request: { encode(message: Request): { finish(): Uint8Array } };

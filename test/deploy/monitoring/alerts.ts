@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { parse, stringify } from 'yaml';
-import { metricOf, type Scrape } from './scrape.js';
+import { metricOf, type Scrape } from './scrape.ts';
 
 const run = promisify(execFile);
 const STEP_SECONDS = 60;

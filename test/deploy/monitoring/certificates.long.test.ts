@@ -1,7 +1,7 @@
 /** Tests the certificate expiry alert with promtool, including after the expired certificate makes scrapes fail. */
 import { it } from 'vitest';
-import { requirePeer } from '../../harness/etcd.js';
-import { runRuleTest } from './rule-test.js';
+import { requirePeer } from '../../harness/etcd.ts';
+import { runRuleTest } from './rule-test.ts';
 
 const DAY_SECONDS = 86_400;
 

@@ -1,7 +1,7 @@
 /** The leader reports a lagging follower only by its ID. The alert must translate that ID into an instance address. */
 import { it } from 'vitest';
-import { requirePeer } from '../../harness/etcd.js';
-import { runRuleTest } from './rule-test.js';
+import { requirePeer } from '../../harness/etcd.ts';
+import { runRuleTest } from './rule-test.ts';
 
 const job = 'quorate-etcd';
 

@@ -1,7 +1,7 @@
 /** A member without a pod is no Prometheus target, so only the leader's connections show that it is missing. */
 import { it } from 'vitest';
-import { requirePeer } from '../../harness/etcd.js';
-import { runRuleTest } from './rule-test.js';
+import { requirePeer } from '../../harness/etcd.ts';
+import { runRuleTest } from './rule-test.ts';
 
 it.skipIf(!requirePeer('promtool'))(
   'the alert QuorateMemberMissing fires for a disconnected member unless Prometheus already reports it as down',

@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
-import { requirePeer } from '../../harness/etcd.js';
-import { expressionsIn } from './alerts.js';
-import { runRuleTest } from './rule-test.js';
+import { requirePeer } from '../../harness/etcd.ts';
+import { expressionsIn } from './alerts.ts';
+import { runRuleTest } from './rule-test.ts';
 
 const monitoring = resolve(import.meta.dirname, '../../../deploy/monitoring');
 

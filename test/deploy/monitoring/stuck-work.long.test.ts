@@ -1,7 +1,7 @@
 import { it } from 'vitest';
-import { PROBLEM_CODES } from '../../../server/member/work/work-state.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { runRuleTest } from './rule-test.js';
+import { PROBLEM_CODES } from '../../../server/member/work/work-state.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { runRuleTest } from './rule-test.ts';
 
 /** A healthy deploy can cause `run-interrupted`, and a bulk import `group-backlog`, so they have no alert. */
 const ALERTING_CODES = PROBLEM_CODES.filter((code) => code !== 'run-interrupted' && code !== 'group-backlog');

@@ -1,6 +1,6 @@
 import { it } from 'vitest';
-import { requirePeer } from '../../harness/etcd.js';
-import { runRuleTest } from './rule-test.js';
+import { requirePeer } from '../../harness/etcd.ts';
+import { runRuleTest } from './rule-test.ts';
 
 it.runIf(requirePeer('promtool')).each([
   ['quorate_cluster_provisional', 'QuorateClusterProvisional', '6m'],

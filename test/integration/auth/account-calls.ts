@@ -1,9 +1,9 @@
 /** The Auth calls that create a run's users and roles, on in-memory members or on etcd. */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { Permission_Type } from '@quorate/proto/etcd/permission.js';
-import { bytesFrom } from '../../../server/lib/bytes.js';
-import { type Method, pathOf, type Service } from './call-rules.js';
-import { type TestUser, type Accounts, CHANGED, DELETED, passwordOf, SPARE, SPARE_ROLE } from './accounts.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { Permission_Type } from '../../../proto/gen/etcd/permission.ts';
+import { bytesFrom } from '../../../server/lib/bytes.ts';
+import { type Method, pathOf, type Service } from './call-rules.ts';
+import { type TestUser, type Accounts, CHANGED, DELETED, passwordOf, SPARE, SPARE_ROLE } from './accounts.ts';
 
 export interface EncodedCall {
   readonly path: string;

@@ -1,9 +1,9 @@
 /** The users and roles of one run. Permissions are random, so that their ranges end and touch at different keys. */
-import type { Random } from '../../../server/lib/random.js';
-import { pick } from '../../../testing/virtual/draws.js';
-import type { Caller } from './call-rules.js';
-import { BOUNDARIES, OPEN_END, type Span } from './key-space.js';
-import { type Permission, Rights } from './rights.js';
+import type { Random } from '../../../server/lib/random.ts';
+import { pick } from '../../../testing/virtual/draws.ts';
+import type { Caller } from './call-rules.ts';
+import { BOUNDARIES, OPEN_END, type Span } from './key-space.ts';
+import { type Permission, Rights } from './rights.ts';
 
 export interface TestUser extends Caller {
   /** `none`: the user never authenticates. `ended`: the user's token has been invalidated. */

@@ -1,11 +1,11 @@
 /**
  * Draws the keys and ranges of requests, so that they fall inside, outside and on the edges of the user's permissions.
  */
-import type { Random } from '../../../server/lib/random.js';
-import { pick } from '../../../testing/virtual/draws.js';
-import type { TestUser } from './accounts.js';
-import { BOUNDARIES, NAMES, OPEN_END, type Span } from './key-space.js';
-import type { Attached } from './rights.js';
+import type { Random } from '../../../server/lib/random.ts';
+import { pick } from '../../../testing/virtual/draws.ts';
+import type { TestUser } from './accounts.ts';
+import { BOUNDARIES, NAMES, OPEN_END, type Span } from './key-space.ts';
+import type { Attached } from './rights.ts';
 
 export interface Attempt {
   readonly names: readonly string[];

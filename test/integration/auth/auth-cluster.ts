@@ -1,9 +1,9 @@
 /** An in-memory cluster with a run's users and roles, and a token for each user who authenticates. */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import type { Connection } from '../../../client/transport/transport.js';
-import { SdkCluster } from '../../client/sdk-cluster.js';
-import type { Caller } from './call-rules.js';
-import type { Accounts } from './accounts.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import type { Connection } from '../../../client/transport/transport.ts';
+import { SdkCluster } from '../../client/sdk-cluster.ts';
+import type { Caller } from './call-rules.ts';
+import type { Accounts } from './accounts.ts';
 import {
   authCall,
   setupCalls,
@@ -11,10 +11,10 @@ import {
   TOKEN_INVALIDATION_CALLS,
   loginCall,
   tokenIn,
-} from './account-calls.js';
-import type { AuthResult } from './auth-result.js';
-import type { Until } from './lease-state.js';
-import { call } from './member-call.js';
+} from './account-calls.ts';
+import type { AuthResult } from './auth-result.ts';
+import type { Until } from './lease-state.ts';
+import { call } from './member-call.ts';
 
 const { methods } = AuthDefinition;
 

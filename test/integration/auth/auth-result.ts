@@ -1,6 +1,6 @@
 /** Reduces a member's response to its authorization verdict. All other errors are ignored. */
-import type { Failure } from '@quorate/proto/quorate/v1/session.js';
-import type { CallStatus, StatusName } from '../../../client/transport/transport.js';
+import type { Failure } from '../../../proto/gen/quorate/v1/session.ts';
+import type { CallStatus, StatusName } from '../../../client/transport/transport.ts';
 
 /** `allowed`: the call passed authorization, even if it then failed. `malformed denial`: the code or text is wrong. */
 export type Verdict = 'allowed' | 'denied' | 'unauthenticated' | 'invalid token' | 'not served' | 'malformed denial';

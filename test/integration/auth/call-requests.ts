@@ -2,29 +2,29 @@
  * Generates a random request for each RPC. Where an authorized call would reconfigure the cluster, the request is made
  * harmless, for example by naming a member that does not exist.
  */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { ClusterDefinition } from '../../../proto/gen/etcd/cluster.ts';
+import { ElectionDefinition } from '../../../proto/gen/etcd/election.ts';
+import { KVDefinition } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmType,
   MaintenanceDefinition,
-} from '@quorate/proto/etcd/maintenance.js';
-import { Permission_Type } from '@quorate/proto/etcd/permission.js';
-import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
-import { CoordinationDefinition, GrantOrder } from '@quorate/proto/quorate/v1/coordination.js';
-import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
-import { bytesFrom } from '../../../server/lib/bytes.js';
-import { type Method, pathOf, type Service } from './call-rules.js';
-import { passwordOf, SPARE, SPARE_ROLE } from './accounts.js';
-import type { ArgumentGenerator } from './argument-generator.js';
-import { OPEN_END } from './key-space.js';
-import * as kv from './kv-requests.js';
+} from '../../../proto/gen/etcd/maintenance.ts';
+import { Permission_Type } from '../../../proto/gen/etcd/permission.ts';
+import { WatchDefinition } from '../../../proto/gen/etcd/watch.ts';
+import { CoordinationDefinition, GrantOrder } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { DiagnosisDefinition } from '../../../proto/gen/quorate/v1/diagnosis.ts';
+import { KeyspaceDefinition } from '../../../proto/gen/quorate/v1/keyspace.ts';
+import { SessionDefinition } from '../../../proto/gen/quorate/v1/session.ts';
+import { bytesFrom } from '../../../server/lib/bytes.ts';
+import { type Method, pathOf, type Service } from './call-rules.ts';
+import { passwordOf, SPARE, SPARE_ROLE } from './accounts.ts';
+import type { ArgumentGenerator } from './argument-generator.ts';
+import { OPEN_END } from './key-space.ts';
+import * as kv from './kv-requests.ts';
 
 type DrawRequest = (generator: ArgumentGenerator) => Uint8Array;
 

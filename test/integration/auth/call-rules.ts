@@ -2,9 +2,9 @@
  * The authorization model: which user may make which call. It follows the rules of etcd and of Quorate's own API, and
  * is independent of the server's code. An authorized call may still fail for other reasons.
  */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { ElectionDefinition, type LeaderKey } from '@quorate/proto/etcd/election.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { ClusterDefinition } from '../../../proto/gen/etcd/cluster.ts';
+import { ElectionDefinition, type LeaderKey } from '../../../proto/gen/etcd/election.ts';
 import {
   type Compare,
   Compare_CompareTarget as Target,
@@ -14,22 +14,22 @@ import {
   type PutRequest,
   type RequestOp,
   type TxnRequest,
-} from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { AlarmRequest_AlarmAction as AlarmAction, MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
+import { AlarmRequest_AlarmAction as AlarmAction, MaintenanceDefinition } from '../../../proto/gen/etcd/maintenance.ts';
+import { WatchDefinition } from '../../../proto/gen/etcd/watch.ts';
 import {
   CoordinationDefinition,
   type GrantAcquireRequest,
   type GrantDescribeRequest,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { type Request, SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
-import { byteStringFrom as text } from '../../../server/lib/bytes.js';
-import { keysIn, keysOfName, OPEN_END, type Span } from './key-space.js';
-import type { Attached, Rights } from './rights.js';
+} from '../../../proto/gen/quorate/v1/coordination.ts';
+import { DiagnosisDefinition } from '../../../proto/gen/quorate/v1/diagnosis.ts';
+import { KeyspaceDefinition } from '../../../proto/gen/quorate/v1/keyspace.ts';
+import { type Request, SessionDefinition } from '../../../proto/gen/quorate/v1/session.ts';
+import { byteStringFrom as text } from '../../../server/lib/bytes.ts';
+import { keysIn, keysOfName, OPEN_END, type Span } from './key-space.ts';
+import type { Attached, Rights } from './rights.ts';
 
 /** An authenticated user. */
 export interface Caller {

@@ -1,15 +1,15 @@
 /** One case of the authorization matrix: a user, a request, and the comparison of the response with the model. */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { LeaseDefinition, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.js';
-import { compareBigints } from '../../../server/lib/bytes.js';
-import type { Random } from '../../../server/lib/random.js';
-import { pick } from '../../../testing/virtual/draws.js';
-import type { AuthResult, Verdict } from './auth-result.js';
-import { type LeaseState, listedLeases, pathOf } from './call-rules.js';
-import type { TestUser, Accounts } from './accounts.js';
-import { ArgumentGenerator } from './argument-generator.js';
-import type { PendingCall } from './member-call.js';
-import { type UserClient, type TestRequest, type RequestKind, REQUEST_KINDS, verdictOf } from './request-kinds.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { LeaseDefinition, LeaseLeasesResponse } from '../../../proto/gen/etcd/lease.ts';
+import { compareBigints } from '../../../server/lib/bytes.ts';
+import type { Random } from '../../../server/lib/random.ts';
+import { pick } from '../../../testing/virtual/draws.ts';
+import type { AuthResult, Verdict } from './auth-result.ts';
+import { type LeaseState, listedLeases, pathOf } from './call-rules.ts';
+import type { TestUser, Accounts } from './accounts.ts';
+import { ArgumentGenerator } from './argument-generator.ts';
+import type { PendingCall } from './member-call.ts';
+import { type UserClient, type TestRequest, type RequestKind, REQUEST_KINDS, verdictOf } from './request-kinds.ts';
 
 export interface Case {
   readonly number: number;

@@ -1,8 +1,8 @@
 /** The permissions of expiring locks, through the SDK and over HTTP. */
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, extendLock, releaseLock } from '../../../client/index.js';
-import { startTimedMember } from '../../console/timed-member.js';
-import { requirePeer } from '../../harness/etcd.js';
+import { type Client, connect, extendLock, releaseLock } from '../../../client/index.ts';
+import { startTimedMember } from '../../console/timed-member.ts';
+import { requirePeer } from '../../harness/etcd.ts';
 
 const owner = 'checkout-17';
 const options = { owner, duration: 60_000 };

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { MEMBER } from '../../../server/state/model/caller.js';
-import type { AuthChange, TxnCommand } from '../../../server/state/model/command.js';
-import { SdkCluster } from '../../client/sdk-cluster.js';
+import { MEMBER } from '../../../server/state/model/caller.ts';
+import type { AuthChange, TxnCommand } from '../../../server/state/model/command.ts';
+import { SdkCluster } from '../../client/sdk-cluster.ts';
 
 it('a Txn that checks the fencing token of a key requires read permission on that key', async () => {
   const cluster = new SdkCluster(1);

@@ -8,9 +8,9 @@ import type {
   StreamHandler,
   UnaryDone,
   UnaryOptions,
-} from '../../../client/transport/transport.js';
-import { servedServices } from '../../../server/rpc/client-services.js';
-import { pathOf } from './call-rules.js';
+} from '../../../client/transport/transport.ts';
+import { servedServices } from '../../../server/rpc/client-services.ts';
+import { pathOf } from './call-rules.ts';
 
 /** The paths of the server-streaming RPCs. */
 const SERVER_STREAMING = new Set(

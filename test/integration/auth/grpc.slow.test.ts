@@ -1,16 +1,16 @@
 /** Sends the matrix's requests over real gRPC, to check that this transport gives the same verdicts. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { firstSeed } from '../../harness/seed.js';
-import { serveMember, type ServedMember } from '../../server/rpc/served-member.js';
-import { streamOf } from '../../../testing/virtual/draws.js';
-import { send, type SentCase, drawCase, findingOf, groupsOf } from './cases.js';
-import { type TestUser, type Accounts, randomAccounts } from './accounts.js';
-import { setupCalls, type EncodedCall, TOKEN_INVALIDATION_CALLS, loginCall, tokenIn } from './account-calls.js';
-import { GrpcJsConnection } from './grpc-js-connection.js';
-import { createLeaseState, type Until } from './lease-state.js';
-import { call } from './member-call.js';
-import { UserSession } from './user-session.js';
-import { type UserClient, REQUEST_KINDS } from './request-kinds.js';
+import { firstSeed } from '../../harness/seed.ts';
+import { serveMember, type ServedMember } from '../../server/rpc/served-member.ts';
+import { streamOf } from '../../../testing/virtual/draws.ts';
+import { send, type SentCase, drawCase, findingOf, groupsOf } from './cases.ts';
+import { type TestUser, type Accounts, randomAccounts } from './accounts.ts';
+import { setupCalls, type EncodedCall, TOKEN_INVALIDATION_CALLS, loginCall, tokenIn } from './account-calls.ts';
+import { GrpcJsConnection } from './grpc-js-connection.ts';
+import { createLeaseState, type Until } from './lease-state.ts';
+import { call } from './member-call.ts';
+import { UserSession } from './user-session.ts';
+import { type UserClient, REQUEST_KINDS } from './request-kinds.ts';
 
 const WAVE = 200;
 /** Calls that may block or send no response when they are authorized. */

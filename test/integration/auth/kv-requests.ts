@@ -15,11 +15,11 @@ import {
   RangeRequest,
   type RequestOp,
   TxnRequest,
-} from '@quorate/proto/etcd/kv.js';
-import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { bytesFrom } from '../../../server/lib/bytes.js';
-import type { ArgumentGenerator } from './argument-generator.js';
-import type { Span } from './key-space.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { GrantAcquireRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { bytesFrom } from '../../../server/lib/bytes.ts';
+import type { ArgumentGenerator } from './argument-generator.ts';
+import type { Span } from './key-space.ts';
 
 export function spanToWire({ key, rangeEnd }: Span): { readonly key: Buffer; readonly rangeEnd: Buffer } {
   return { key: bytesFrom(key), rangeEnd: bytesFrom(rangeEnd) };

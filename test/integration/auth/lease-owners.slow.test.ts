@@ -1,15 +1,15 @@
 /** A user cannot disturb the locks of another user through a lease. */
 import { expect, it } from 'vitest';
-import { putCommand } from '../../../server/member/concurrency/key-queue.js';
-import { acquireFrom } from '../../../server/rpc/coordination/grant-request.js';
-import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { MEMBER } from '../../../server/state/model/caller.js';
-import type { AuthChange, TxnOp } from '../../../server/state/model/command.js';
-import { hashRecord, hashWrite } from '../../../server/storage/codec/write-hash.js';
-import { decodeLease, encodeLease } from '../../../server/storage/codec/codec.js';
-import { stateOp } from '../../../server/storage/codec/record-ops.js';
-import { SdkCluster } from '../../client/sdk-cluster.js';
-import { codeOf } from '../../harness/error-codes.js';
+import { putCommand } from '../../../server/member/concurrency/key-queue.ts';
+import { acquireFrom } from '../../../server/rpc/coordination/grant-request.ts';
+import { GrantAcquireRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { MEMBER } from '../../../server/state/model/caller.ts';
+import type { AuthChange, TxnOp } from '../../../server/state/model/command.ts';
+import { hashRecord, hashWrite } from '../../../server/storage/codec/write-hash.ts';
+import { decodeLease, encodeLease } from '../../../server/storage/codec/codec.ts';
+import { stateOp } from '../../../server/storage/codec/record-ops.ts';
+import { SdkCluster } from '../../client/sdk-cluster.ts';
+import { codeOf } from '../../harness/error-codes.ts';
 
 const DENIED = 'PERMISSION_DENIED';
 const LEASE = 7n;

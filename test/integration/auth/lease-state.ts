@@ -1,11 +1,11 @@
 /** Creates, as root, the state that requests refer to: leases with attached keys and locks, and acquire attempts. */
-import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { TxnRequest } from '@quorate/proto/etcd/kv.js';
-import { bytesFrom } from '../../../server/lib/bytes.js';
-import type { SessionRequest, LeaseState } from './call-rules.js';
-import type { ArgumentGenerator } from './argument-generator.js';
-import type { Attached } from './rights.js';
-import type { UserSession } from './user-session.js';
+import { GrantAcquireRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { TxnRequest } from '../../../proto/gen/etcd/kv.ts';
+import { bytesFrom } from '../../../server/lib/bytes.ts';
+import type { SessionRequest, LeaseState } from './call-rules.ts';
+import type { ArgumentGenerator } from './argument-generator.ts';
+import type { Attached } from './rights.ts';
+import type { UserSession } from './user-session.ts';
 
 const OPS_MAX = 128;
 

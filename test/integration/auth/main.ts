@@ -1,5 +1,5 @@
 /** Runs the authorization matrix as a program: `main.ts SEED CASES`. Prints the first mismatch and exits with 1. */
-import { Matrix } from './matrix.js';
+import { Matrix } from './matrix.ts';
 
 const [seed = 1, cases = 2_000] = process.argv.slice(2).map(Number);
 const matrix = new Matrix(seed, (mismatch) => {

@@ -1,7 +1,7 @@
 /** Runs the authorization matrix: every kind of user makes every request on each member of three-member clusters. */
 import { expect, it } from 'vitest';
-import { firstSeed, runs } from '../../harness/seed.js';
-import { Matrix } from './matrix.js';
+import { firstSeed, runs } from '../../harness/seed.ts';
+import { Matrix } from './matrix.ts';
 
 it('every member allows or denies random requests as the permission model predicts', async () => {
   const cases = runs({ always: 2_000, nightly: 60_000 });

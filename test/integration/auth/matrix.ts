@@ -2,16 +2,16 @@
  * The authorization matrix of users, requests and keys. It sends each case to every member of an in-memory cluster and
  * compares the verdicts with the model. A run is fully determined by its seed.
  */
-import { streamOf } from '../../../testing/virtual/draws.js';
-import type { Verdict } from './auth-result.js';
-import type { LeaseState } from './call-rules.js';
-import { send, type SentCase, type Case, drawCase, drawWrite, findingOf, groupsOf } from './cases.js';
-import { type TestUser, randomAccounts } from './accounts.js';
-import { createLeaseState } from './lease-state.js';
-import { Rights } from './rights.js';
-import { UserSession } from './user-session.js';
-import { AuthCluster } from './auth-cluster.js';
-import type { UserClient } from './request-kinds.js';
+import { streamOf } from '../../../testing/virtual/draws.ts';
+import type { Verdict } from './auth-result.ts';
+import type { LeaseState } from './call-rules.ts';
+import { send, type SentCase, type Case, drawCase, drawWrite, findingOf, groupsOf } from './cases.ts';
+import { type TestUser, randomAccounts } from './accounts.ts';
+import { createLeaseState } from './lease-state.ts';
+import { Rights } from './rights.ts';
+import { UserSession } from './user-session.ts';
+import { AuthCluster } from './auth-cluster.ts';
+import type { UserClient } from './request-kinds.ts';
 
 export interface MatrixResult {
   /** How often the model expected each verdict. */

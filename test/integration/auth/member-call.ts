@@ -1,9 +1,9 @@
 /** Sends an RPC to one member, with or without a token, and records its verdict. */
-import { WatchDefinition, WatchResponse } from '@quorate/proto/etcd/watch.js';
-import type { Connection, Metadata } from '../../../client/transport/transport.js';
-import { ServerFrame, SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
-import { type AuthResult, resultOf, resultOfFailure, resultOfReason } from './auth-result.js';
-import { pathOf } from './call-rules.js';
+import { WatchDefinition, WatchResponse } from '../../../proto/gen/etcd/watch.ts';
+import type { Connection, Metadata } from '../../../client/transport/transport.ts';
+import { ServerFrame, SessionDefinition } from '../../../proto/gen/quorate/v1/session.ts';
+import { type AuthResult, resultOf, resultOfFailure, resultOfReason } from './auth-result.ts';
+import { pathOf } from './call-rules.ts';
 
 const WATCH = pathOf(WatchDefinition, WatchDefinition.methods.watch);
 export const SESSION = pathOf(SessionDefinition, SessionDefinition.methods.exchange);

@@ -1,10 +1,10 @@
 /** The password fields of UserAdd and UserChangePassword. */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
 import { expect, it } from 'vitest';
-import { nodeSecrets } from '../../../server/secrets/node-secrets.js';
-import { SdkCluster } from '../../client/sdk-cluster.js';
-import { authCall, type EncodedCall } from './account-calls.js';
-import { call } from './member-call.js';
+import { nodeSecrets } from '../../../server/secrets/node-secrets.ts';
+import { SdkCluster } from '../../client/sdk-cluster.ts';
+import { authCall, type EncodedCall } from './account-calls.ts';
+import { call } from './member-call.ts';
 
 const { userAdd, userChangePassword } = AuthDefinition.methods;
 const bcryptHash = (cost: string): string => `$2a$${cost}$${'a'.repeat(53)}`;

@@ -6,12 +6,12 @@
 import { createFileRegistry, type DescField, type DescMessage, type DescMethod } from '@bufbuild/protobuf';
 import { fromBinary, type JsonObject, type JsonValue, ScalarType } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
-import { descriptors as etcdDescriptors } from '@quorate/proto/etcd/descriptors.js';
-import { descriptors as ownDescriptors } from '@quorate/proto/quorate/descriptors.js';
+import { descriptors as etcdDescriptors } from '../../../proto/gen/etcd/descriptors.ts';
+import { descriptors as ownDescriptors } from '../../../proto/gen/quorate/descriptors.ts';
 import { expect, it } from 'vitest';
-import { messageFromJson } from '../../../server/http/gateway/json-request.js';
-import { openFrame } from '../../server/rpc/session-client.js';
-import { AuthCluster } from './auth-cluster.js';
+import { messageFromJson } from '../../../server/http/gateway/json-request.ts';
+import { openFrame } from '../../server/rpc/session-client.ts';
+import { AuthCluster } from './auth-cluster.ts';
 
 const KEY = btoa('k');
 const OTHER_KEY = btoa('z');

@@ -1,13 +1,13 @@
 /** The request kinds of the matrix: every RPC of every service, and every session request. */
-import { servedServices } from '../../../server/rpc/client-services.js';
-import type { Connection } from '../../../client/transport/transport.js';
-import type { Verdict } from './auth-result.js';
-import { REQUESTS } from './call-requests.js';
-import { type Caller, type LeaseState, maySend, pathOf, RULES } from './call-rules.js';
-import type { ArgumentGenerator } from './argument-generator.js';
-import { type PendingCall, call } from './member-call.js';
-import type { UserSession } from './user-session.js';
-import { randomSessionRequest, KINDS } from './session-requests.js';
+import { servedServices } from '../../../server/rpc/client-services.ts';
+import type { Connection } from '../../../client/transport/transport.ts';
+import type { Verdict } from './auth-result.ts';
+import { REQUESTS } from './call-requests.ts';
+import { type Caller, type LeaseState, maySend, pathOf, RULES } from './call-rules.ts';
+import type { ArgumentGenerator } from './argument-generator.ts';
+import { type PendingCall, call } from './member-call.ts';
+import type { UserSession } from './user-session.ts';
+import { randomSessionRequest, KINDS } from './session-requests.ts';
 
 /** One user's connection and session to one member. */
 export interface UserClient {

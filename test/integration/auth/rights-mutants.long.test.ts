@@ -1,11 +1,11 @@
 /** Mutation tests: the authorization matrix must fail on a bundle of the sources with one permission check removed. */
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { firstSeed, isNightly, runs } from '../../harness/seed.js';
-import { checkCompiles, ROOT } from '../../verification/sim/mutants/mutant-copy.js';
-import { editsOf } from '../../verification/sim/mutants/run-mutant.js';
-import { bundle } from '../../verification/sim/runner/bundle.js';
-import { RIGHTS_MUTANTS } from './rights-mutants.js';
+import { firstSeed, isNightly, runs } from '../../harness/seed.ts';
+import { checkCompiles, ROOT } from '../../verification/sim/mutants/mutant-copy.ts';
+import { editsOf } from '../../verification/sim/mutants/run-mutant.ts';
+import { bundle } from '../../verification/sim/runner/bundle.ts';
+import { RIGHTS_MUTANTS } from './rights-mutants.ts';
 
 const CASES_MAX = 10_000;
 /** Only a few mutants run by default, because each needs its own compilation and cluster. */

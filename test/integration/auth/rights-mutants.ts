@@ -1,5 +1,5 @@
 /** Mutants that the authorization matrix must catch. Each removes or weakens one permission check. */
-import type { Mutant } from '../../verification/sim/mutants/mutant.js';
+import type { Mutant } from '../../verification/sim/mutants/mutant.ts';
 
 const AUTHORIZE = 'state/auth/authorize.ts';
 const OPS = 'state/txn/etcd-ops.ts';

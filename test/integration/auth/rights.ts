@@ -1,5 +1,5 @@
 /** A naive model of a user's permissions. It checks key by key and never merges ranges. */
-import { isIn, keysOfName, keysIn, type Span } from './key-space.js';
+import { isIn, keysOfName, keysIn, type Span } from './key-space.ts';
 
 export interface Permission extends Span {
   readonly right: 'read' | 'write' | 'readWrite';

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { servedServices } from '../../../server/rpc/client-services.js';
+import { servedServices } from '../../../server/rpc/client-services.ts';
 
 const GENERATED = join(import.meta.dirname, '../../../proto/gen');
 

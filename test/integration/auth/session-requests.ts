@@ -1,10 +1,10 @@
 /** Generates a random request for each kind of session request. */
-import { GrantProclaimRequest, GrantReleaseRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import type { Read } from '@quorate/proto/quorate/v1/session.js';
-import { bytesFrom } from '../../../server/lib/bytes.js';
-import type { SessionRequest } from './call-rules.js';
-import type { ArgumentGenerator } from './argument-generator.js';
-import * as kv from './kv-requests.js';
+import { GrantProclaimRequest, GrantReleaseRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
+import type { Read } from '../../../proto/gen/quorate/v1/session.ts';
+import { bytesFrom } from '../../../server/lib/bytes.ts';
+import type { SessionRequest } from './call-rules.ts';
+import type { ArgumentGenerator } from './argument-generator.ts';
+import * as kv from './kv-requests.ts';
 
 type Kind = SessionRequest['$case'];
 type ValueOf<K extends Kind> = Extract<SessionRequest, { $case: K }>['value'];

@@ -1,12 +1,12 @@
 /** A session and its stored replies belong to one user. Tested on real members with raw session frames. */
-import { PutRequest } from '@quorate/proto/etcd/kv.js';
+import { PutRequest } from '../../../proto/gen/etcd/kv.ts';
 import { expect, it } from 'vitest';
-import type { Connection } from '../../../client/transport/transport.js';
-import type { AuthChange } from '../../../server/state/model/command.js';
-import { MEMBER } from '../../../server/state/model/caller.js';
-import { SdkCluster } from '../../client/sdk-cluster.js';
-import { Heard, openFrame, request, requestsFrame } from '../../server/rpc/session-client.js';
-import { metadataOf, SESSION } from './member-call.js';
+import type { Connection } from '../../../client/transport/transport.ts';
+import type { AuthChange } from '../../../server/state/model/command.ts';
+import { MEMBER } from '../../../server/state/model/caller.ts';
+import { SdkCluster } from '../../client/sdk-cluster.ts';
+import { Heard, openFrame, request, requestsFrame } from '../../server/rpc/session-client.ts';
+import { metadataOf, SESSION } from './member-call.ts';
 
 const OWN = { caller: MEMBER };
 

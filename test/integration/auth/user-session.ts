@@ -1,11 +1,11 @@
 /** Sends one user's session requests to one member, and opens a new session if the member ended the previous one. */
-import { ServerFrame } from '@quorate/proto/quorate/v1/session.js';
-import type { Connection, Stream } from '../../../client/transport/transport.js';
-import { openFrame, request, requestsFrame } from '../../server/rpc/session-client.js';
-import { type AuthResult, resultOf, resultOfFailure } from './auth-result.js';
-import type { SessionRequest } from './call-rules.js';
-import { type PendingCall, metadataOf, SESSION } from './member-call.js';
-import { isWrite } from './session-requests.js';
+import { ServerFrame } from '../../../proto/gen/quorate/v1/session.ts';
+import type { Connection, Stream } from '../../../client/transport/transport.ts';
+import { openFrame, request, requestsFrame } from '../../server/rpc/session-client.ts';
+import { type AuthResult, resultOf, resultOfFailure } from './auth-result.ts';
+import type { SessionRequest } from './call-rules.ts';
+import { type PendingCall, metadataOf, SESSION } from './member-call.ts';
+import { isWrite } from './session-requests.ts';
 
 interface Sent extends PendingCall {
   readonly body: SessionRequest;

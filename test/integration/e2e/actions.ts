@@ -1,10 +1,10 @@
 /** The actions of the workload's clients: mostly writes, with enough of each kind to exercise every checker. */
-import type { Random } from '../../../server/lib/random.js';
-import { type AppendOp, type AppendRecord, decodeList } from '../../verification/checkers/append-op.js';
-import { appendTxn, type SeenList } from '../../verification/checkers/append-txn.js';
-import type { Operation, Range } from '../../verification/checkers/operation.js';
-import { type LoadKeys, ownSpan } from './load-keys.js';
-import type { SentCall } from './member-calls.js';
+import type { Random } from '../../../server/lib/random.ts';
+import { type AppendOp, type AppendRecord, decodeList } from '../../verification/checkers/append-op.ts';
+import { appendTxn, type SeenList } from '../../verification/checkers/append-txn.ts';
+import type { Operation, Range } from '../../verification/checkers/operation.ts';
+import { type LoadKeys, ownSpan } from './load-keys.ts';
+import type { SentCall } from './member-calls.ts';
 
 export interface ActionContext {
   readonly client: number;

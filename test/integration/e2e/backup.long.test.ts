@@ -5,10 +5,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { etcdctl } from '../../compatibility/conformance/etcdctl.js';
-import { type ClusterMember, withCluster } from '../../harness/cluster.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { ENGINES } from '../../server/storage/member-kit.js';
+import { etcdctl } from '../../compatibility/conformance/etcdctl.ts';
+import { type ClusterMember, withCluster } from '../../harness/cluster.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { ENGINES } from '../../server/storage/member-kit.ts';
 
 const WRITERS = 8;
 const BACKUPS = 3;

@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { freePorts } from '../../harness/ports.js';
-import { startProcess } from '../../harness/process.js';
+import { connect } from '../../../client/index.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { freePorts } from '../../harness/ports.ts';
+import { startProcess } from '../../harness/process.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../..');

@@ -1,11 +1,11 @@
 /** Leader changes of real processes that must not wait for the election timeout, which is 50 s here. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { type Cluster, withCluster } from '../../harness/cluster.js';
-import { quorateMain, requirePeer } from '../../harness/etcd.js';
-import { FaultProxy } from '../../harness/fault-proxy.js';
-import { EtcdctlProcess } from '../../compatibility/conformance/etcdctl-process.js';
-import { buildRelease, needsHistory, PREVIOUS_RELEASE } from '../../compatibility/released/old-release.js';
+import { connect } from '../../../client/index.ts';
+import { type Cluster, withCluster } from '../../harness/cluster.ts';
+import { quorateMain, requirePeer } from '../../harness/etcd.ts';
+import { FaultProxy } from '../../harness/fault-proxy.ts';
+import { EtcdctlProcess } from '../../compatibility/conformance/etcdctl-process.ts';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE } from '../../compatibility/released/old-release.ts';
 
 const SLOW_ELECTION = '--election-timeout=50000';
 /** A competing candidate can depose the first leader at once. The next election then takes up to two timeouts. */

@@ -2,11 +2,11 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { type Cluster, withCluster } from '../../harness/cluster.js';
-import { requirePeer } from '../../harness/etcd.js';
+import { connect } from '../../../client/index.ts';
+import { type Cluster, withCluster } from '../../harness/cluster.ts';
+import { requirePeer } from '../../harness/etcd.ts';
 
-const SDK = new URL('../../../client/dist/index.js', import.meta.url).href;
+const SDK = new URL('../../../dist/client/index.js', import.meta.url).href;
 const PATIENT = { timeout: 60_000 };
 const [FIRST_MS, EXTENDED_MS] = [300_000, 3_600_000];
 

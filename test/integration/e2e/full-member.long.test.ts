@@ -3,20 +3,20 @@
  * a typed error, and never abort. Afterwards its data must survive a restart and a snapshot transfer with the same heap.
  */
 import { readFile } from 'node:fs/promises';
-import { MemberAddRequest } from '@quorate/proto/etcd/cluster.js';
-import { RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { MemberAddRequest } from '../../../proto/gen/etcd/cluster.ts';
+import { RangeRequest, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
 import { expect, it } from 'vitest';
-import { servedServices } from '../../../server/rpc/client-services.js';
-import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
-import { ClusterMember, type ClusterOptions, until, withCluster } from '../../harness/cluster.js';
-import { planMembers } from '../../harness/etcd.js';
-import { firstSeed, runs } from '../../harness/seed.js';
-import { Data, digestOf, enableAuth, encoded, SHAPES, type Shape } from './full-member/data.js';
-import { type Generator, GRPC_REQUESTS } from './full-member/grpc-requests.js';
-import { HTTP_REQUESTS } from './full-member/http-requests.js';
-import { Draw } from './full-member/kv-requests.js';
-import { SESSION, SESSION_REQUESTS } from './full-member/session-requests.js';
-import { grpcCall, httpCall, type Verdict, Wire } from './full-member/wire.js';
+import { servedServices } from '../../../server/rpc/client-services.ts';
+import { shuffled, streamOf } from '../../../testing/virtual/draws.ts';
+import { ClusterMember, type ClusterOptions, until, withCluster } from '../../harness/cluster.ts';
+import { planMembers } from '../../harness/etcd.ts';
+import { firstSeed, runs } from '../../harness/seed.ts';
+import { Data, digestOf, enableAuth, encoded, SHAPES, type Shape } from './full-member/data.ts';
+import { type Generator, GRPC_REQUESTS } from './full-member/grpc-requests.ts';
+import { HTTP_REQUESTS } from './full-member/http-requests.ts';
+import { Draw } from './full-member/kv-requests.ts';
+import { SESSION, SESSION_REQUESTS } from './full-member/session-requests.ts';
+import { grpcCall, httpCall, type Verdict, Wire } from './full-member/wire.ts';
 
 const TIMEOUT_MS = 600_000;
 const SERVING_MS = 60_000;

@@ -1,9 +1,9 @@
 /** Verifies that every checker is called with the right inputs, using small histories with one injected fault each. */
 import { describe, expect, it } from 'vitest';
-import type { AppendRecord } from '../../verification/checkers/append-op.js';
-import type { FinalHistory } from '../../verification/checkers/final-history.js';
-import type { Call, KeyValue, Operation, Outcome } from '../../verification/checkers/operation.js';
-import { type Evidence, violationsOf } from './history-checks.js';
+import type { AppendRecord } from '../../verification/checkers/append-op.ts';
+import type { FinalHistory } from '../../verification/checkers/final-history.ts';
+import type { Call, KeyValue, Operation, Outcome } from '../../verification/checkers/operation.ts';
+import { type Evidence, violationsOf } from './history-checks.ts';
 
 // revision: 1     2         3                    4        5
 // call:     -     r0:=1     r0:=2 if at 2        b:=3     r0:=4 (unknown)

@@ -2,12 +2,12 @@
  * Checks a history recorded from real processes, with the simulator's checkers and against each member's final data.
  * The functions are pure, and history-checks.slow.test.ts injects a fault for every check.
  */
-import type { AppendRecord } from '../../verification/checkers/append-op.js';
-import { checkHistory } from '../../verification/checkers/check-history.js';
-import { describeKeyValue, describeOperation } from '../../verification/checkers/describe.js';
-import type { FinalHistory } from '../../verification/checkers/final-history.js';
-import type { KeyValue, Operation } from '../../verification/checkers/operation.js';
-import { isAnswered, putsOf, stepsOf } from '../../verification/checkers/operation-facts.js';
+import type { AppendRecord } from '../../verification/checkers/append-op.ts';
+import { checkHistory } from '../../verification/checkers/check-history.ts';
+import { describeKeyValue, describeOperation } from '../../verification/checkers/describe.ts';
+import type { FinalHistory } from '../../verification/checkers/final-history.ts';
+import type { KeyValue, Operation } from '../../verification/checkers/operation.ts';
+import { isAnswered, putsOf, stepsOf } from '../../verification/checkers/operation-facts.ts';
 
 export interface Evidence {
   readonly operations: readonly Operation[];

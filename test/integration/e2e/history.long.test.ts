@@ -1,10 +1,10 @@
 /** Real members on small heaps keep accepting writes that leave many times more history than fits. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { type Client, connect, put } from '@quorate/client';
+import { type Client, connect, put } from '../../../client/index.ts';
 import { expect, it, onTestFinished } from 'vitest';
-import { isCriticalOnlyForLatency } from '../../harness/busy-machine.js';
-import { Cluster, ClusterMember } from '../../harness/cluster.js';
+import { isCriticalOnlyForLatency } from '../../harness/busy-machine.ts';
+import { Cluster, ClusterMember } from '../../harness/cluster.ts';
 
 const HEAP = ['--max-old-space-size=64'];
 const KEY_BYTES = 2_000;

@@ -4,9 +4,9 @@
  * analysis. Times are fractional milliseconds of the test process's monotonic clock.
  */
 import { createWriteStream, type WriteStream } from 'node:fs';
-import type { AppendRecord } from '../../verification/checkers/append-op.js';
-import type { Operation } from '../../verification/checkers/operation.js';
-import { hasWritten, isAnswered } from '../../verification/checkers/operation-facts.js';
+import type { AppendRecord } from '../../verification/checkers/append-op.ts';
+import type { Operation } from '../../verification/checkers/operation.ts';
+import { hasWritten, isAnswered } from '../../verification/checkers/operation-facts.ts';
 
 export type HistoryRecord = RunRecord | OperationRecord | ListRecord | FaultRecord;
 
@@ -39,11 +39,10 @@ export class History {
   readonly appends: AppendRecord[] = [];
   readonly #file: WriteStream;
   readonly #waiting = new Set<(operation: Operation) => void>();
+  readonly path: string;
 
-  constructor(
-    run: RunRecord,
-    readonly path: string,
-  ) {
+  constructor(run: RunRecord, path: string) {
+    this.path = path;
     this.#file = createWriteStream(path);
     this.#write(run);
   }

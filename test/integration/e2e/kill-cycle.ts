@@ -3,9 +3,9 @@
  * follower, and one kills all members. A round may start while a member is still catching up.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Random } from '../../../server/lib/random.js';
-import type { Cluster, ClusterMember } from '../../harness/cluster.js';
-import type { History } from './history.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { Cluster, ClusterMember } from '../../harness/cluster.ts';
+import type { History } from './history.ts';
 
 export type Victim = 'leader' | 'follower' | 'all';
 

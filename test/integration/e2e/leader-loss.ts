@@ -1,9 +1,9 @@
 /** Measures the write outage when the leader crashes, and when it shuts down gracefully. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Random } from '../../../server/lib/random.js';
-import type { Cluster } from '../../harness/cluster.js';
-import type { ProcessExit } from '../../harness/process.js';
-import { Probes } from './probes.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { Cluster } from '../../harness/cluster.ts';
+import type { ProcessExit } from '../../harness/process.ts';
+import { Probes } from './probes.ts';
 
 /** Time for the probe writes to get going. The random jitter avoids a fixed phase relative to Raft's ticks. */
 const warmUpMs = 500;

@@ -5,9 +5,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
-import { type Client, connect } from '../../../client/index.js';
-import { withCluster } from '../../harness/cluster.js';
-import { needsNightly } from '../../harness/requirements.js';
+import { type Client, connect } from '../../../client/index.ts';
+import { withCluster } from '../../harness/cluster.ts';
+import { needsNightly } from '../../harness/requirements.ts';
 
 const MINUTE_MS = 60_000;
 /** The warm-up outlasts the five minutes for which members keep the session of a disconnected client. */

@@ -3,8 +3,8 @@
  * the linearizability checker needs short histories and every version of a key is read back at the end. Failed calls do
  * not count, so a key stays in use across an outage.
  */
-import type { Random } from '../../../server/lib/random.js';
-import type { Operation } from '../../verification/checkers/operation.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { Operation } from '../../verification/checkers/operation.ts';
 
 const registerSlots = 2;
 /** The checker handles 200 calls per key. The margin is for clients that chose the key just before it was replaced. */

@@ -8,11 +8,11 @@ import {
   DeleteRangeResponse,
   PutRequest,
   RangeRequest,
-} from '@quorate/proto/etcd/kv.js';
-import { fill, keyOf } from '../../harness/fill.js';
-import { serve } from '../../harness/remote-process.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { askWithoutReading } from '../../harness/unread-answers.js';
+} from '../../../proto/gen/etcd/kv.ts';
+import { fill, keyOf } from '../../harness/fill.ts';
+import { serve } from '../../harness/remote-process.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { askWithoutReading } from '../../harness/unread-answers.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const MANY_KEYS = 100_000;

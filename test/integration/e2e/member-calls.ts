@@ -1,7 +1,7 @@
 /** Sends calls in the checkers' format to a member, and converts each response or error to an Outcome. */
-import type { Answer, Call, Outcome } from '../../verification/checkers/operation.js';
-import type { MemberClient } from '../../harness/cluster-client.js';
-import { CallError } from '../../harness/cluster-outcome.js';
+import type { Answer, Call, Outcome } from '../../verification/checkers/operation.ts';
+import type { MemberClient } from '../../harness/cluster-client.ts';
+import { CallError } from '../../harness/cluster-outcome.ts';
 
 /** A member, or a fake one in the workload's own tests. */
 export interface CallTarget {

@@ -1,12 +1,12 @@
 /** Tests that a member rejects writes before its heap is full, and exits with advice if its data exceeds the heap. */
 import { readFile } from 'node:fs/promises';
-import { DeleteRangeRequest } from '@quorate/proto/etcd/kv.js';
+import { DeleteRangeRequest } from '../../../proto/gen/etcd/kv.ts';
 import { expect, it } from 'vitest';
-import { exitCodes } from '../../../server/host/exit-codes.js';
-import { fill } from '../../harness/fill.js';
-import { Cluster, ClusterMember, until } from '../../harness/cluster.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { needsNightly } from '../../harness/requirements.js';
+import { exitCodes } from '../../../server/host/exit-codes.ts';
+import { fill } from '../../harness/fill.ts';
+import { Cluster, ClusterMember, until } from '../../harness/cluster.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { needsNightly } from '../../harness/requirements.ts';
 
 const TIMEOUT_MS = 120_000;
 const VALUE_BYTES = 20_000;

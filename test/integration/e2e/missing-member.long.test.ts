@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { withCluster } from '../../harness/cluster.js';
-import { requirePeer } from '../../harness/etcd.js';
+import { connect } from '../../../client/index.ts';
+import { withCluster } from '../../harness/cluster.ts';
+import { requirePeer } from '../../harness/etcd.ts';
 
 const NAMES = Array.from({ length: 17 }, (_, index) => `item-${index}`);
 

@@ -2,10 +2,10 @@
 import { readdirSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { serve } from '../../harness/remote-process.js';
-import { mayRaisePriority, MEASURING_PRIORITY } from '../../harness/priority.js';
-import { RawClient } from '../../harness/raw-client.js';
+import { RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import { serve } from '../../harness/remote-process.ts';
+import { mayRaisePriority, MEASURING_PRIORITY } from '../../harness/priority.ts';
+import { RawClient } from '../../harness/raw-client.ts';
 
 const PAUSE_MS = 10;
 

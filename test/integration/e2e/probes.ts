@@ -2,7 +2,7 @@
  * Sends small writes at a fixed rate, round-robin to the given members. The writes do not wait for each other (open
  * loop), so they measure the cluster's outage and not a client's timeout.
  */
-import type { ClusterMember } from '../../harness/cluster.js';
+import type { ClusterMember } from '../../harness/cluster.ts';
 
 const probeEveryMs = 10;
 const probeTimeoutMs = 3_000;

@@ -6,7 +6,7 @@ import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { withCluster } from '../../harness/cluster.js';
+import { withCluster } from '../../harness/cluster.ts';
 import {
   type MemberSpec,
   planMembers,
@@ -14,14 +14,14 @@ import {
   requirePeer,
   startMember,
   untilServing,
-} from '../../harness/etcd.js';
-import { mayRaisePriority } from '../../harness/priority.js';
-import type { ProcessExit, RunningProcess } from '../../harness/process.js';
-import { needs, needsLinux } from '../../harness/requirements.js';
-import { needsRocksdb } from '../../harness/rocksdb.js';
-import { isNightly } from '../../harness/seed.js';
-import { measureLeaderShutdown } from './leader-loss.js';
-import { hasSubject, subject } from './subject.js';
+} from '../../harness/etcd.ts';
+import { mayRaisePriority } from '../../harness/priority.ts';
+import type { ProcessExit, RunningProcess } from '../../harness/process.ts';
+import { needs, needsLinux } from '../../harness/requirements.ts';
+import { needsRocksdb } from '../../harness/rocksdb.ts';
+import { isNightly } from '../../harness/seed.ts';
+import { measureLeaderShutdown } from './leader-loss.ts';
+import { hasSubject, subject } from './subject.ts';
 
 const electionTimeoutMs = 1_000;
 const stopLimitMs = 5_000;

@@ -4,10 +4,10 @@ import { createWriteStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import { connect, put } from '@quorate/client';
+import { connect, put } from '../../../client/index.ts';
 import { expect, it, onTestFinished } from 'vitest';
-import { Cluster, ClusterMember } from '../../harness/cluster.js';
-import { memberArguments, quorateMain } from '../../harness/etcd.js';
+import { Cluster, ClusterMember } from '../../harness/cluster.ts';
+import { memberArguments, quorateMain } from '../../harness/etcd.ts';
 
 it.each([
   { shape: 'large values', keys: 700, valueBytes: 100_000, perTxn: 10 },

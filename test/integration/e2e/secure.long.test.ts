@@ -5,15 +5,15 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { Authority } from '../../harness/certificates.js';
-import { until } from '../../harness/cluster.js';
-import { type MemberSpec, newerEtcdFolder, planMembers, requirePeer, startMember } from '../../harness/etcd.js';
-import type { RunningProcess } from '../../harness/process.js';
-import { secureArgs } from '../../harness/secure-members.js';
+import { connect } from '../../../client/index.ts';
+import { Authority } from '../../harness/certificates.ts';
+import { until } from '../../harness/cluster.ts';
+import { type MemberSpec, newerEtcdFolder, planMembers, requirePeer, startMember } from '../../harness/etcd.ts';
+import type { RunningProcess } from '../../harness/process.ts';
+import { secureArgs } from '../../harness/secure-members.ts';
 
 const run = promisify(execFile);
-const builtClient = resolve(import.meta.dirname, '../../../client/dist/index.js');
+const builtClient = resolve(import.meta.dirname, '../../../dist/client/index.js');
 
 interface Status {
   readonly Endpoint: string;

@@ -5,11 +5,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { fetchDescription } from '../../../server/rpc/peer/describe.js';
-import { quorateMain, requirePeer } from '../../harness/etcd.js';
-import { freePort } from '../../harness/ports.js';
-import { needs } from '../../harness/requirements.js';
+import { connect } from '../../../client/index.ts';
+import { fetchDescription } from '../../../server/rpc/peer/describe.ts';
+import { quorateMain, requirePeer } from '../../harness/etcd.ts';
+import { freePort } from '../../harness/ports.ts';
+import { needs } from '../../harness/requirements.ts';
 
 /** A Python stand-in for systemd that prints "listening", and then each notification that it receives. */
 const RECEIVER = `

@@ -3,17 +3,17 @@
  * delay the shutdown, and each must end with the error "server stopped".
  */
 import { Client, credentials } from '@grpc/grpc-js';
-import { CampaignRequest, LeaderRequest } from '@quorate/proto/etcd/election.js';
-import { RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
-import { LeaseGrantRequest, LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
-import { LockRequest } from '@quorate/proto/etcd/lock.js';
-import { WatchRequest } from '@quorate/proto/etcd/watch.js';
+import { CampaignRequest, LeaderRequest } from '../../../proto/gen/etcd/election.ts';
+import { RangeRequest, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseGrantRequest, LeaseKeepAliveRequest } from '../../../proto/gen/etcd/lease.ts';
+import { LockRequest } from '../../../proto/gen/etcd/lock.ts';
+import { WatchRequest } from '../../../proto/gen/etcd/watch.ts';
 import { describe, expect, it } from 'vitest';
-import { until, withCluster } from '../../harness/cluster.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { isNightly } from '../../harness/seed.js';
-import { OpenStream } from '../../server/rpc/call-on.js';
-import { hasSubject, subject } from './subject.js';
+import { until, withCluster } from '../../harness/cluster.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { isNightly } from '../../harness/seed.ts';
+import { OpenStream } from '../../server/rpc/call-on.ts';
+import { hasSubject, subject } from './subject.ts';
 
 const stopLimitMs = 5_000;
 const timeoutMs = 60_000;

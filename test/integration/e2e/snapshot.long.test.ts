@@ -5,10 +5,10 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { type Cluster, type ClusterMember, type Leadership, until, withCluster } from '../../harness/cluster.js';
-import { isNightly } from '../../harness/seed.js';
-import { percentile } from './figures.js';
-import { hasSubject, subject } from './subject.js';
+import { type Cluster, type ClusterMember, type Leadership, until, withCluster } from '../../harness/cluster.ts';
+import { isNightly } from '../../harness/seed.ts';
+import { percentile } from './figures.ts';
+import { hasSubject, subject } from './subject.ts';
 
 /** With few writes in flight, Quorate batches little, so a short run still appends hundreds of log entries. */
 const { missedWrites, inFlight, valueBytes } =

@@ -4,14 +4,13 @@
  */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { RemoteProcess } from '../../harness/remote-process.js';
-import { withCluster } from '../../harness/cluster.js';
-import { needsNightly } from '../../harness/requirements.js';
-import { percentile } from './figures.js';
-import type { LoadRequest } from './loads.js';
-import type { PingerRequest } from './pinger.js';
+import { RemoteProcess } from '../../harness/remote-process.ts';
+import { withCluster } from '../../harness/cluster.ts';
+import { needsNightly } from '../../harness/requirements.ts';
+import { percentile } from './figures.ts';
+import type { LoadRequest } from './loads.ts';
+import type { PingerRequest } from './pinger.ts';
 
-const TYPESCRIPT = ['--conditions=quorate-source', '--import', 'tsx'];
 const LOADS = [
   'no load',
   '40,000 concurrent puts',
@@ -29,8 +28,8 @@ async function delaysOf(program: 'etcd 3.4' | 'quorate'): Promise<readonly numbe
   await withCluster({ program }, async (cluster) => {
     const { leader, term } = await cluster.untilSettled();
     const { endpoint } = leader.spec;
-    const pinger = new RemoteProcess<PingerRequest>(join(import.meta.dirname, 'pinger.ts'), TYPESCRIPT);
-    const loader = new RemoteProcess<LoadRequest>(join(import.meta.dirname, 'loads.ts'), TYPESCRIPT);
+    const pinger = new RemoteProcess<PingerRequest>(join(import.meta.dirname, 'pinger.ts'));
+    const loader = new RemoteProcess<LoadRequest>(join(import.meta.dirname, 'loads.ts'));
     const delayBeside = async (kind: LoadRequest['kind']): Promise<number> => {
       await pinger.call({ kind: 'start', endpoint });
       await loader.call({ kind, endpoint, ms: LOAD_MS });

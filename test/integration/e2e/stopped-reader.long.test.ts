@@ -5,12 +5,12 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials } from '@grpc/grpc-js';
-import { PutRequest } from '@quorate/proto/etcd/kv.js';
-import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { PutRequest } from '../../../proto/gen/etcd/kv.ts';
+import { WatchCreateRequest, WatchRequest, WatchResponse } from '../../../proto/gen/etcd/watch.ts';
 import { expect, it } from 'vitest';
-import { until, withCluster } from '../../harness/cluster.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { needsNightly } from '../../harness/requirements.js';
+import { until, withCluster } from '../../harness/cluster.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { needsNightly } from '../../harness/requirements.ts';
 
 const mebibyte = 1024 * 1024;
 const totalBytes = 1024 * mebibyte;

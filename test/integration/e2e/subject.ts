@@ -2,8 +2,8 @@
  * The program under test: Quorate, or real etcd with QUORATE_TARGET=etcd. etcd must pass too; if it fails a test,
  * suspect the test first.
  */
-import { requirePeer, targetProgram } from '../../harness/etcd.js';
-import { firstSeed } from '../../harness/seed.js';
+import { requirePeer, targetProgram } from '../../harness/etcd.ts';
+import { firstSeed } from '../../harness/seed.ts';
 
 export const subject = targetProgram;
 

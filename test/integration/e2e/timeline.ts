@@ -2,9 +2,9 @@
  * Reads one member's full write history with serializable reads: the current keys, and every earlier version of each.
  * This works only if nothing was deleted or compacted.
  */
-import type { FinalHistory } from '../../verification/checkers/final-history.js';
-import type { KeyValue } from '../../verification/checkers/operation.js';
-import type { MemberClient } from '../../harness/cluster-client.js';
+import type { FinalHistory } from '../../verification/checkers/final-history.ts';
+import type { KeyValue } from '../../verification/checkers/operation.ts';
+import type { MemberClient } from '../../harness/cluster-client.ts';
 
 const pageSize = 2_000;
 const concurrency = 32;

@@ -5,12 +5,12 @@
 import { readFile } from 'node:fs/promises';
 import { connect } from 'node:http2';
 import { setTimeout as delay } from 'node:timers/promises';
-import { PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { PutRequest, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
 import { expect, it } from 'vitest';
-import { until, withCluster } from '../../harness/cluster.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { askWithoutReading } from '../../harness/unread-answers.js';
-import { needsNightly } from '../../harness/requirements.js';
+import { until, withCluster } from '../../harness/cluster.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { askWithoutReading } from '../../harness/unread-answers.ts';
+import { needsNightly } from '../../harness/requirements.ts';
 
 const mebibyte = 1024 * 1024;
 const answers = 200;

@@ -3,13 +3,13 @@
  * and records every call in a history. Clients never retry a write.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Random } from '../../../server/lib/random.js';
-import type { AppendRecord } from '../../verification/checkers/append-op.js';
-import type { Operation } from '../../verification/checkers/operation.js';
-import type { History } from './history.js';
-import { LoadKeys } from './load-keys.js';
-import { type CallTarget, type SentCall, send } from './member-calls.js';
-import { randomAction, type ActionContext } from './actions.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { AppendRecord } from '../../verification/checkers/append-op.ts';
+import type { Operation } from '../../verification/checkers/operation.ts';
+import type { History } from './history.ts';
+import { LoadKeys } from './load-keys.ts';
+import { type CallTarget, type SentCall, send } from './member-calls.ts';
+import { randomAction, type ActionContext } from './actions.ts';
 
 const callTimeoutMs = 1_000;
 /** Maximum pause between a client's actions. It keeps the load and the history small enough for two cores. */

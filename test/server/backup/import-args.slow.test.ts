@@ -1,6 +1,6 @@
 /** The flags of `quorate import-etcd` that select a running etcd. */
 import { expect, it } from 'vitest';
-import { parseImportArgs } from '../../../server/backup/import-args.js';
+import { parseImportArgs } from '../../../server/backup/import-args.ts';
 
 it('import-etcd ignores ETCDCTL_ENDPOINTS when a file is given', () => {
   const environment = { ETCDCTL_ENDPOINTS: 'a:1' };

@@ -1,6 +1,6 @@
 /** The members that `quorate import-etcd` takes from its source. */
 import { expect, it } from 'vitest';
-import { chooseMembers } from '../../../server/backup/import-members.js';
+import { chooseMembers } from '../../../server/backup/import-members.ts';
 
 const member = (name: string, port: number) => ({ name, peerUrls: [`http://127.0.0.1:${port}`] });
 const source = [member('default', 2380), member('b', 2), member('c', 3), member('', 4)];

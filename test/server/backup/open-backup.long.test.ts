@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { createEngine } from '../../../server/storage/choose-engine.js';
-import type { openThreadedBackup as OpenThreadedBackup } from '../../../server/backup/open-backup.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { ENGINES, entries, hard, NO_SYNC, openStore, stateUpTo } from '../storage/member-kit.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { createEngine } from '../../../server/storage/choose-engine.ts';
+import type { openThreadedBackup as OpenThreadedBackup } from '../../../server/backup/open-backup.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { ENGINES, entries, hard, NO_SYNC, openStore, stateUpTo } from '../storage/member-kit.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
 
 const packaged = '../../../dist/server/backup/open-backup.js';
 const { openThreadedBackup }: { openThreadedBackup: typeof OpenThreadedBackup } = await import(packaged);

@@ -1,7 +1,7 @@
 /** The flag forms that `quorate restore` and `quorate import-etcd` share with etcdutl. */
 import { describe, expect, it } from 'vitest';
-import { parseImportArgs } from '../../../server/backup/import-args.js';
-import { parseRestoreArgs } from '../../../server/backup/restore-args.js';
+import { parseImportArgs } from '../../../server/backup/import-args.ts';
+import { parseRestoreArgs } from '../../../server/backup/restore-args.ts';
 
 describe.each([
   ['restore', parseRestoreArgs],

@@ -1,17 +1,17 @@
 /** Tests the expiring locks of a cluster that is restored from a backup. */
 import { describe, expect, it } from 'vitest';
-import { StateImage } from '../../../server/member/backup/state-image.js';
-import { labelOf } from '../../../server/member/owner-limits.js';
-import { type Caller, MEMBER } from '../../../server/state/model/caller.js';
-import type { AuthChange, Command, GrantAcquireCommand } from '../../../server/state/model/command.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { openBackupOfWrites } from '../../../server/storage/etcd-snapshot/backup-of-writes.js';
-import type { BoltReader } from '../../../server/storage/etcd-snapshot/bolt-reader.js';
-import { OWN_BUCKET } from '../../../server/storage/etcd-snapshot/own-state.js';
-import { clusterTime, grant } from '../state/commands.js';
-import { acquire } from '../state/grant-commands.js';
-import { applied } from '../storage/member-kit.js';
-import { backupOf, readerOf, restoredFrom } from '../storage/etcd-snapshot/backup-kit.js';
+import { StateImage } from '../../../server/member/backup/state-image.ts';
+import { labelOf } from '../../../server/member/owner-limits.ts';
+import { type Caller, MEMBER } from '../../../server/state/model/caller.ts';
+import type { AuthChange, Command, GrantAcquireCommand } from '../../../server/state/model/command.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { openBackupOfWrites } from '../../../server/storage/etcd-snapshot/backup-of-writes.ts';
+import type { BoltReader } from '../../../server/storage/etcd-snapshot/bolt-reader.ts';
+import { OWN_BUCKET } from '../../../server/storage/etcd-snapshot/own-state.ts';
+import { clusterTime, grant } from '../state/commands.ts';
+import { acquire } from '../state/grant-commands.ts';
+import { applied } from '../storage/member-kit.ts';
+import { backupOf, readerOf, restoredFrom } from '../storage/etcd-snapshot/backup-kit.ts';
 
 const TERM = 1;
 const pause = (): Promise<void> => Promise.resolve();

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { refuseRunningPeers } from '../../../server/backup/running-peers.js';
-import { parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
+import { refuseRunningPeers } from '../../../server/backup/running-peers.ts';
+import { parseEndpointUrl } from '../../../server/lib/endpoint-url.ts';
 
 async function check(onConnection: (socket: Socket) => void, holdMs: number): Promise<void> {
   const peer = createServer(onConnection).listen(0, '127.0.0.1');

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { withoutSurplusPods, withSighting } from '../../../server/bootstrap/rules/data-holders.js';
-import { memberIdOf } from '../../../server/config/cluster-ids.js';
-import { DEFAULT_CLUSTER_TOKEN } from '../../../server/config/config-options.js';
-import { RESTORE_ID_PREFIX } from '../../../server/storage/data-dir/identity.js';
+import { withoutSurplusPods, withSighting } from '../../../server/bootstrap/rules/data-holders.ts';
+import { memberIdOf } from '../../../server/config/cluster-ids.ts';
+import { DEFAULT_CLUSTER_TOKEN } from '../../../server/config/config-options.ts';
+import { RESTORE_ID_PREFIX } from '../../../server/storage/data-dir/identity.ts';
 
 const at = (host: string): string[] => [`http://${host}.svc:2380`];
 const observer = { name: 'q-0', peerUrls: at('q-0'), laterUrls: at('q-3') };

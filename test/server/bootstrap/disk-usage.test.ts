@@ -1,6 +1,6 @@
 /** Tests the conversion of `statfs` results into bytes. */
 import { describe, expect, it } from 'vitest';
-import { toDiskUsage } from '../../../server/bootstrap/disk-usage.js';
+import { toDiskUsage } from '../../../server/bootstrap/disk-usage.ts';
 
 const disk = { type: 0, bsize: 4_096, frsize: 4_096, blocks: 1_000, bfree: 900, bavail: 800, files: 100, ffree: 32 };
 const usage = { free: 800 * 4_096, size: 1_000 * 4_096 };

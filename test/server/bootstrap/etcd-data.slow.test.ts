@@ -4,12 +4,12 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { createConfig } from '../../../server/config/config.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { startServer } from '../../../server/server.js';
-import { backUp, runRestore } from '../../integration/restoring.js';
-import { ANY_PORTS } from '../../harness/ports.js';
+import { connect } from '../../../client/index.ts';
+import { createConfig } from '../../../server/config/config.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { startServer } from '../../../server/server.ts';
+import { backUp, runRestore } from '../../integration/restoring.ts';
+import { ANY_PORTS } from '../../harness/ports.ts';
 
 const WAL = 'member/wal/0000000000000000-0000000000000000.wal';
 const root = mkdtempSync(join(tmpdir(), 'quorate-etcd-data-'));

@@ -1,6 +1,6 @@
 /** The cases that the enumeration of three members cannot reach: further machines, and older releases. */
 import { expect, it } from 'vitest';
-import { decide } from '../../../server/bootstrap/rules/decide.js';
+import { decide } from '../../../server/bootstrap/rules/decide.ts';
 
 const member = (name: string) => ({
   id: BigInt(name.charCodeAt(0)),

@@ -2,11 +2,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { createConfig } from '../../../server/config/config.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { startServer } from '../../../server/server.js';
-import { ANY_PORTS, freePort } from '../../harness/ports.js';
+import { connect } from '../../../client/index.ts';
+import { createConfig } from '../../../server/config/config.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { startServer } from '../../../server/server.ts';
+import { ANY_PORTS, freePort } from '../../harness/ports.ts';
 
 /** Leaves a data directory as it was right after the initial members agreed to bootstrap. */
 function rewind(dataDir: string): void {

@@ -1,8 +1,8 @@
 /** Tests that a new bootstrap waits, for a limited time, for later members that may still have data. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { LaterMembers } from '../../../server/bootstrap/later-members.js';
-import { endpointUrl } from '../../../server/lib/endpoint-url.js';
-import { freePort } from '../../harness/ports.js';
+import { LaterMembers } from '../../../server/bootstrap/later-members.ts';
+import { endpointUrl } from '../../../server/lib/endpoint-url.ts';
+import { freePort } from '../../harness/ports.ts';
 
 function withLaterPod(host: string, port: number): LaterMembers {
   const laterPeerUrls = [endpointUrl(host, port, 'http')];

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { successorId } from '../../../common/cluster-lineage.js';
-import { type DialedMember, findLeftBehind } from '../../../server/bootstrap/rules/left-behind.js';
-import { memberIdOf } from '../../../server/config/cluster-ids.js';
-import { DEFAULT_CLUSTER_TOKEN } from '../../../server/config/config-options.js';
-import type { Description } from '../../../server/storage/codec/description.js';
+import { successorId } from '../../../common/cluster-lineage.ts';
+import { type DialedMember, findLeftBehind } from '../../../server/bootstrap/rules/left-behind.ts';
+import { memberIdOf } from '../../../server/config/cluster-ids.ts';
+import { DEFAULT_CLUSTER_TOKEN } from '../../../server/config/config-options.ts';
+import type { Description } from '../../../server/storage/codec/description.ts';
 
 const peerUrls = ['http://a:1'];
 const listed = { id: memberIdOf(peerUrls, 'first'), name: 'a', peerUrls, clientUrls: [] };

@@ -1,13 +1,13 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { StartupPeerPort } from '../../../server/bootstrap/cluster-info.js';
-import { listenForPeers } from '../../../server/bootstrap/listen-for-peers.js';
-import { CALLER_URLS_MAX, CALLERS_MAX } from '../../../server/bootstrap/peer-probes.js';
-import { createConfig } from '../../../server/config/config.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { callPeer } from '../../../server/rpc/peer/describe.js';
-import { EXCHANGE_PATH } from '../../../server/rpc/peer/peer-client.js';
-import { helloFrame } from '../../../server/rpc/peer/peer-frames.js';
-import { freePort } from '../../harness/ports.js';
+import { StartupPeerPort } from '../../../server/bootstrap/cluster-info.ts';
+import { listenForPeers } from '../../../server/bootstrap/listen-for-peers.ts';
+import { CALLER_URLS_MAX, CALLERS_MAX } from '../../../server/bootstrap/peer-probes.ts';
+import { createConfig } from '../../../server/config/config.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { callPeer } from '../../../server/rpc/peer/describe.ts';
+import { EXCHANGE_PATH } from '../../../server/rpc/peer/peer-client.ts';
+import { helloFrame } from '../../../server/rpc/peer/peer-frames.ts';
+import { freePort } from '../../harness/ports.ts';
 
 const deps = { certificates: undefined, logger: silentLogger, signal: undefined };
 const [url, peerUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];

@@ -1,15 +1,15 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { InvariantError } from '../../../common/assert.js';
-import { checkLogFault, recordLogFault } from '../../../server/bootstrap/log-fault.js';
-import { recordRemoval } from '../../../server/bootstrap/removal.js';
-import { supervise } from '../../../server/bootstrap/supervise.js';
-import { systemClock } from '../../../server/lib/clock.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { type Fatal, loopFailure } from '../../../server/node/fatal.js';
-import { LostEntriesError, OtherHistoryError } from '../../../server/raft/log.js';
-import { MemoryIdentityFile, readIdentity } from '../../../server/storage/data-dir/identity.js';
-import { startFailure } from '../../../server/wiring/exit-mapping.js';
+import { InvariantError } from '../../../common/assert.ts';
+import { checkLogFault, recordLogFault } from '../../../server/bootstrap/log-fault.ts';
+import { recordRemoval } from '../../../server/bootstrap/removal.ts';
+import { supervise } from '../../../server/bootstrap/supervise.ts';
+import { systemClock } from '../../../server/lib/clock.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { type Fatal, loopFailure } from '../../../server/node/fatal.ts';
+import { LostEntriesError, OtherHistoryError } from '../../../server/raft/log.ts';
+import { MemoryIdentityFile, readIdentity } from '../../../server/storage/data-dir/identity.ts';
+import { startFailure } from '../../../server/wiring/exit-mapping.ts';
 
 const IDENTITY = JSON.stringify({ formatVersion: 1, clusterId: 'a', memberId: '1', engine: 'memory', phase: 'ready' });
 

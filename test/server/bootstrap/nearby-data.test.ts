@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { refuseNearbyData } from '../../../server/bootstrap/nearby-data.js';
+import { refuseNearbyData } from '../../../server/bootstrap/nearby-data.ts';
 
 /** Returns a directory that has a member's files at each of the relative `paths`. */
 function volumeWith(...paths: readonly string[]): string {

@@ -1,11 +1,11 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { StartupPeerPort } from '../../../server/bootstrap/cluster-info.js';
-import { LaterMembers } from '../../../server/bootstrap/later-members.js';
-import { agreeOnBootstrap } from '../../../server/bootstrap/new-cluster.js';
-import { createConfig } from '../../../server/config/config.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import { freePort } from '../../harness/ports.js';
+import { StartupPeerPort } from '../../../server/bootstrap/cluster-info.ts';
+import { LaterMembers } from '../../../server/bootstrap/later-members.ts';
+import { agreeOnBootstrap } from '../../../server/bootstrap/new-cluster.ts';
+import { createConfig } from '../../../server/config/config.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import { freePort } from '../../harness/ports.ts';
 
 const deps = { certificates: undefined, logger: silentLogger, signal: undefined };
 

@@ -1,20 +1,20 @@
 /** A member refuses peers below the floor: in the handshake of either direction, before a join, and before a bootstrap. */
-import { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
+import { PeerFrame } from '../../../proto/gen/quorate/internal/peer.ts';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { bootstrapRefusal, checkClusterRelease } from '../../../server/bootstrap/peer-releases.js';
-import { systemClock as clock } from '../../../server/lib/clock.js';
-import { endpointUrl } from '../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { IGNORING_READER } from '../../../server/rpc/call/message-stream.js';
-import { UNLIMITED } from '../../../server/rpc/call/partial-message.js';
-import { MethodRegistry } from '../../../server/rpc/call/registry.js';
-import { encodeMessage } from '../../../server/rpc/framing/codec.js';
-import { GrpcJsServer } from '../../../server/rpc/grpc-js/server.js';
-import { Listeners } from '../../../server/rpc/listener/listeners.js';
-import { EXCHANGE_PATH } from '../../../server/rpc/peer/peer-client.js';
-import { hello, helloRefusal } from '../../../server/rpc/peer/peer-frames.js';
-import { GrpcPeerTransport } from '../../../server/rpc/peer/peer-transport.js';
-import { decodeDescription, encodeDescription } from '../../../server/storage/codec/description.js';
+import { bootstrapRefusal, checkClusterRelease } from '../../../server/bootstrap/peer-releases.ts';
+import { systemClock as clock } from '../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { IGNORING_READER } from '../../../server/rpc/call/message-stream.ts';
+import { UNLIMITED } from '../../../server/rpc/call/partial-message.ts';
+import { MethodRegistry } from '../../../server/rpc/call/registry.ts';
+import { encodeMessage } from '../../../server/rpc/framing/codec.ts';
+import { GrpcJsServer } from '../../../server/rpc/grpc-js/server.ts';
+import { Listeners } from '../../../server/rpc/listener/listeners.ts';
+import { EXCHANGE_PATH } from '../../../server/rpc/peer/peer-client.ts';
+import { hello, helloRefusal } from '../../../server/rpc/peer/peer-frames.ts';
+import { GrpcPeerTransport } from '../../../server/rpc/peer/peer-transport.ts';
+import { decodeDescription, encodeDescription } from '../../../server/storage/codec/description.ts';
 
 const clusterId = 7n;
 const REFUSAL = /member 2 runs a release before 0\.11\.0 .*stop all members, upgrade them together/;

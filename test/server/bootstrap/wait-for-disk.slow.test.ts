@@ -1,9 +1,9 @@
 /** Tests that a member waits at startup while its disk is full, and continues once there is space. */
 import { constants } from 'node:os';
 import { expect, test } from 'vitest';
-import { DiskSpace } from '../../../server/bootstrap/wait-for-disk.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { EngineError } from '../../../server/storage/engine/engine.js';
+import { DiskSpace } from '../../../server/bootstrap/wait-for-disk.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { EngineError } from '../../../server/storage/engine/engine.ts';
 
 const MIB = 1024 * 1024;
 

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { restoreConfig } from '../../../server/backup/restore-args.js';
-import { optionNames } from '../../../server/config/config-options.js';
-import { ConfigError, loadConfig, type ServerConfig } from '../../../server/config/config.js';
-import { renamedOptions } from '../../../server/config/etcd-options.js';
+import { restoreConfig } from '../../../server/backup/restore-args.ts';
+import { optionNames } from '../../../server/config/config-options.ts';
+import { ConfigError, loadConfig, type ServerConfig } from '../../../server/config/config.ts';
+import { renamedOptions } from '../../../server/config/etcd-options.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-config-file-'));
 const path = join(folder, 'quorate.conf.yml');

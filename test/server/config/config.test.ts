@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { clusterIdOf, memberIdOf } from '../../../server/config/cluster-ids.js';
-import { ConfigError, createConfig, loadConfig, type ServerConfig } from '../../../server/config/config.js';
-import { checkServerConfig } from '../../../server/config/embedded-options.js';
-import { optionNames } from '../../../server/config/config-options.js';
-import { environmentName } from '../../../server/config/config-sources.js';
+import { clusterIdOf, memberIdOf } from '../../../server/config/cluster-ids.ts';
+import { ConfigError, createConfig, loadConfig, type ServerConfig } from '../../../server/config/config.ts';
+import { checkServerConfig } from '../../../server/config/embedded-options.ts';
+import { optionNames } from '../../../server/config/config-options.ts';
+import { environmentName } from '../../../server/config/config-sources.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-config-'));
 const passwordFile = join(folder, 'password');

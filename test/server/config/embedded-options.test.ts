@@ -1,6 +1,6 @@
 /** Runtime validation of the arguments that JavaScript callers pass to createConfig and startServer. */
 import { expect, it } from 'vitest';
-import { ConfigError, createConfig, startServer, TestClock } from '../../../server/index.js';
+import { ConfigError, createConfig, startServer, TestClock } from '../../../server/index.ts';
 
 type Anything = Parameters<typeof startServer>[0];
 

@@ -3,12 +3,12 @@ import { chmodSync, mkdirSync, mkdtempSync, rmdirSync, rmSync, symlinkSync, writ
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
-import { restore } from '../../../server/restore.js';
-import { systemClock } from '../../../server/lib/clock.js';
-import { createConfig, loadConfig } from '../../../server/config/config.js';
-import { collectGiven, type Environment } from '../../../server/config/config-sources.js';
-import { withEtcdEnvironment } from '../../../server/config/etcd-environment.js';
-import { IDENTITY_FILE } from '../../../server/storage/data-dir/data-directory.js';
+import { restore } from '../../../server/restore.ts';
+import { systemClock } from '../../../server/lib/clock.ts';
+import { createConfig, loadConfig } from '../../../server/config/config.ts';
+import { collectGiven, type Environment } from '../../../server/config/config-sources.ts';
+import { withEtcdEnvironment } from '../../../server/config/etcd-environment.ts';
+import { IDENTITY_FILE } from '../../../server/storage/data-dir/data-directory.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-etcd-environment-'));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -1,6 +1,6 @@
 /** The configuration that `--peer-service` derives from the name of a StatefulSet pod. */
 import { describe, expect, it } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
+import { createConfig } from '../../../server/config/config.ts';
 
 const pod = (name: string, more: object = {}) =>
   createConfig({

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { createConfig, loadConfig } from '../../../server/config/config.js';
-import { readRootPassword } from '../../../server/config/root-password.js';
+import { createConfig, loadConfig } from '../../../server/config/config.ts';
+import { readRootPassword } from '../../../server/config/root-password.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-root-password-'));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { ConfigError, loadConfig } from '../../../server/config/config.js';
-import { Authority, type Issued } from '../../harness/certificates.js';
+import { ConfigError, loadConfig } from '../../../server/config/config.ts';
+import { Authority, type Issued } from '../../harness/certificates.ts';
 
 let authority: Authority;
 let one: Issued;

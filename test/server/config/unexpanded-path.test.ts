@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { restoreConfig } from '../../../server/backup/restore-args.js';
-import { createConfig, loadConfig } from '../../../server/config/config.js';
+import { restoreConfig } from '../../../server/backup/restore-args.ts';
+import { createConfig, loadConfig } from '../../../server/config/config.ts';
 
 const UNEXPANDED = ['~/quorate', '~etcd/data', '$HOME/data', '${STATE_DIRECTORY}'];
 

@@ -1,6 +1,6 @@
 /** Tests which unknown environment variables stop a member. */
 import { expect, it } from 'vitest';
-import { loadConfig } from '../../../server/config/config.js';
+import { loadConfig } from '../../../server/config/config.ts';
 
 it.each([
   'QUORATE_ROOT_PASSWORD_FILE',

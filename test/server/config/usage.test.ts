@@ -1,10 +1,10 @@
 /** `quorate --help` and the generated reference page. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { etcdFlagReference } from '../../../scripts/etcd-flag-reference.js';
-import { flagReference } from '../../../scripts/flag-reference.js';
-import { optionNames } from '../../../server/config/config-options.js';
-import { usage } from '../../../server/config/usage.js';
+import { etcdFlagReference } from '../../../scripts/etcd-flag-reference.ts';
+import { flagReference } from '../../../scripts/flag-reference.ts';
+import { optionNames } from '../../../server/config/config-options.ts';
+import { usage } from '../../../server/config/usage.ts';
 
 it('--help lists every flag once, on its own line', () => {
   const listed = usage().match(/(?<=^ +--)[a-z-]+/gm);

@@ -1,7 +1,7 @@
 /** Tests the output of `quorate dev`, with scripts in place of the members. */
 import { expect, it } from 'vitest';
-import { DevCluster } from '../../../server/dev/dev-cluster.js';
-import { TestClock } from '../../../server/index.js';
+import { DevCluster } from '../../../server/dev/dev-cluster.ts';
+import { TestClock } from '../../../server/index.ts';
 
 it('quorate dev ignores a delayed leader notification from an older Raft term when it prints the current leader', async () => {
   const member = (name: string, reports: readonly object[]) => ({

@@ -2,10 +2,10 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { loadConfig } from '../../../server/config/config.js';
-import type { Environment } from '../../../server/config/config-sources.js';
-import { claimDataDir } from '../../../server/dev/dev-checks.js';
-import { type DevPlan, planDev } from '../../../server/dev/dev-plan.js';
+import { loadConfig } from '../../../server/config/config.ts';
+import type { Environment } from '../../../server/config/config-sources.ts';
+import { claimDataDir } from '../../../server/dev/dev-checks.ts';
+import { type DevPlan, planDev } from '../../../server/dev/dev-plan.ts';
 
 function planOf(line: string, environment: Environment = {}): DevPlan {
   const plan = planDev(line.split(' ').filter(Boolean), environment);

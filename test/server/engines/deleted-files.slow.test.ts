@@ -12,10 +12,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.js';
-import type { EngineOp } from '../../../server/storage/engine/engine.js';
-import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.js';
-import { needsRocksdb } from '../../harness/rocksdb.js';
+import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.ts';
+import type { EngineOp } from '../../../server/storage/engine/engine.ts';
+import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.ts';
+import { needsRocksdb } from '../../harness/rocksdb.ts';
 
 const LOST = { code: 'CORRUPTION', message: expect.stringContaining('deleted, moved or replaced') };
 const ALL = { gte: Buffer.from('a'), lt: Buffer.from('z') };

@@ -3,14 +3,14 @@
  * engine-specific behavior belong elsewhere.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { EngineError, engineLimits } from '../../../server/storage/engine/engine.js';
+import { EngineError, engineLimits } from '../../../server/storage/engine/engine.ts';
 import type {
   Engine,
   EngineErrorCode,
   EngineIterator,
   EngineOp,
   KeyRange,
-} from '../../../server/storage/engine/engine.js';
+} from '../../../server/storage/engine/engine.ts';
 
 export interface EngineFixture {
   /** Returns a new engine object on the same disk, which is initially empty. */

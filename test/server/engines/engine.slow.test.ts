@@ -3,13 +3,13 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'vitest';
-import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.js';
-import type { Engine } from '../../../server/storage/engine/engine.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.js';
-import { describeEngine, type EngineFixture } from './engine.contract.js';
-import { needsRocksdb } from '../../harness/rocksdb.js';
+import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.ts';
+import type { Engine } from '../../../server/storage/engine/engine.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.ts';
+import { describeEngine, type EngineFixture } from './engine.contract.ts';
+import { needsRocksdb } from '../../harness/rocksdb.ts';
 
 describeEngine('memory', async () => {
   const disk = new MemoryDisk();

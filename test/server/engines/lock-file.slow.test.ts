@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.js';
-import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.js';
-import { needsRocksdb } from '../../harness/rocksdb.js';
+import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.ts';
+import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.ts';
+import { needsRocksdb } from '../../harness/rocksdb.ts';
 
 const LOCKED = { code: 'LOCKED' };
 /** Both engines lock the same file in the same way, and this attempt changes no data. */

@@ -1,8 +1,8 @@
 /** Runs the built server on the oldest Node.js release that `engines` allows. */
 import { expect, test } from 'vitest';
-import { withCluster } from '../../harness/cluster.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { oldestNode } from '../../harness/node-release.js';
+import { withCluster } from '../../harness/cluster.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { oldestNode } from '../../harness/node-release.ts';
 
 const node = (requirePeer('quorate') ? await oldestNode() : undefined) ?? '';
 const LOG_LINES = 1_000;

@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { recordedStore, unpackMembers } from '../../compatibility/released/released-data.js';
-import { StoreView } from '../../compatibility/released/store-view.js';
-import { memberArguments, untilServing } from '../../harness/etcd.js';
-import { newestNpmPath } from '../../harness/node-release.js';
-import { installPackage, npmEnvironment, pack } from '../../harness/package.js';
-import { startProcess } from '../../harness/process.js';
-import { needsNightly } from '../../harness/requirements.js';
+import { recordedStore, unpackMembers } from '../../compatibility/released/released-data.ts';
+import { StoreView } from '../../compatibility/released/store-view.ts';
+import { memberArguments, untilServing } from '../../harness/etcd.ts';
+import { newestNpmPath } from '../../harness/node-release.ts';
+import { installPackage, npmEnvironment, pack } from '../../harness/package.ts';
+import { startProcess } from '../../harness/process.ts';
+import { needsNightly } from '../../harness/requirements.ts';
 
 const PATH = needsNightly() ? await newestNpmPath() : undefined;
 

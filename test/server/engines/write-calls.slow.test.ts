@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.js';
-import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.js';
-import { needsRocksdb } from '../../harness/rocksdb.js';
+import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.ts';
+import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.ts';
+import { needsRocksdb } from '../../harness/rocksdb.ts';
 
 const calls: string[] = [];
 /** `blocksOf` replaces the allocated blocks that `stat` reports. */

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { needsLinux } from '../../harness/requirements.js';
+import { needsLinux } from '../../harness/requirements.ts';
 
 it.runIf(needsLinux()).each([
   ['server/quorate.cjs', '--version', 0],

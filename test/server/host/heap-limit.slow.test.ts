@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { containerWarning, heapLimitOf } from '../../../server/host/heap-limit.js';
+import { containerWarning, heapLimitOf } from '../../../server/host/heap-limit.ts';
 
 const MIB = 1024 * 1024;
 
@@ -41,6 +41,6 @@ describe('heapLimitOf', () => {
 it('heapLimitBytes returns the V8 heap limit of a real Node.js process', async () => {
   const program = "import { heapLimitBytes } from './server/host/heap-limit.ts'; console.log(heapLimitBytes())";
   const env = { ...process.env, NODE_OPTIONS: '--max-old-space-size=96' };
-  const args = ['--import', 'tsx', '--input-type=module', '--eval', program];
+  const args = ['--input-type=module', '--eval', program];
   expect(Number.parseInt((await promisify(execFile)(process.execPath, args, { env })).stdout, 10)).toBe(96 * MIB);
 });

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createLogger, type LogLevel, openLogger } from '../../../server/host/pino-logger.js';
-import { needsLinux } from '../../harness/requirements.js';
+import { createLogger, type LogLevel, openLogger } from '../../../server/host/pino-logger.ts';
+import { needsLinux } from '../../harness/requirements.ts';
 
 function linesOf(isTerminal: boolean, level: LogLevel, log: (logger: ReturnType<typeof createLogger>) => void): string {
   let text = '';
@@ -96,7 +96,7 @@ it.runIf(needsLinux())('a process starts and exits while its log is a full named
     logger.info('x'.repeat(2_000_000));
     await logger.close();
     process.exit(0);`;
-  const args = ['--conditions=quorate-source', '--import=tsx', '--input-type=module', '--eval', program, pipe];
+  const args = ['--input-type=module', '--eval', program, pipe];
   const { status, stderr } = spawnSync(process.execPath, args, {
     timeout: 30_000,
     killSignal: 'SIGKILL',

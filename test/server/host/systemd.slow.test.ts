@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { notifyReady } from '../../../server/host/systemd.js';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { notifyReady } from '../../../server/host/systemd.ts';
 
 it('the systemd readiness notification warns if systemd-notify is missing, and is skipped outside systemd', async () => {
   const warnings: string[] = [];

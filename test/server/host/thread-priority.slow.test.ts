@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { getPriority } from 'node:os';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { mayRaisePriority } from '../../harness/priority.js';
-import { needs, needsLinux } from '../../harness/requirements.js';
+import { mayRaisePriority } from '../../harness/priority.ts';
+import { needs, needsLinux } from '../../harness/requirements.ts';
 
 const MODULE = new URL('../../../server/host/thread-priority.ts', import.meta.url).href;
 
@@ -15,7 +15,7 @@ async function after(call: string, started = 0): Promise<number> {
     if (${started} !== 0) setPriority(${started});
     priority.${call}();
     console.log(getPriority());`;
-  const node = ['--conditions=quorate-source', '--import', 'tsx', '--input-type=module', '--eval', code];
+  const node = ['--input-type=module', '--eval', code];
   return Number((await promisify(execFile)(process.execPath, node)).stdout);
 }
 

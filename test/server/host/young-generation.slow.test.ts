@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { withCluster } from '../../harness/cluster.js';
-import { needsNightly } from '../../harness/requirements.js';
+import { withCluster } from '../../harness/cluster.ts';
+import { needsNightly } from '../../harness/requirements.ts';
 
 /** Allocates objects that survive a collection, which makes V8 grow the young generation, and prints its peak size. */
 const PROGRAM = `
@@ -23,7 +23,7 @@ const PROGRAM = `
   process.stdout.write(String(peak / 2 ** 20));`;
 
 async function peakSemiSpaceMib(options: string): Promise<number> {
-  const args = ['--import', 'tsx', '--input-type=module', '--eval', PROGRAM];
+  const args = ['--input-type=module', '--eval', PROGRAM];
   const env = { ...process.env, NODE_OPTIONS: options };
   return Number((await promisify(execFile)(process.execPath, args, { env })).stdout);
 }
@@ -59,7 +59,7 @@ it.each([
     limitYoungGeneration(160 * 2 ** 20);
     new PerformanceObserver(() => clearInterval(timer)).observe({ entryTypes: ['gc'] });
     const timer = setInterval(gc, 10);`;
-  const preload = ['--expose-gc', '--require', `${import.meta.dirname}/scripted-semi-space.cjs`, '--import', 'tsx'];
+  const preload = ['--expose-gc', '--require', `${import.meta.dirname}/scripted-semi-space.cjs`];
   const args = ['--max-old-space-size=160', ...flags, ...preload, '--input-type=module', '--eval', program];
   const { stderr } = await promisify(execFile)(process.execPath, args);
   expect(stderr.includes('factor=1')).toBe(isLimited);

@@ -8,13 +8,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
-import { encodeHeaders } from '../../../server/rpc/http2/hpack-encoder.js';
-import { startServer } from '../../../server/server.js';
-import { Authority } from '../../harness/certificates.js';
-import { type Fields, GRPC, requestFrame } from '../rpc/grpc/raw-calls.js';
-import { frame, headersFrame, number32, PREFACE } from '../rpc/http2/loopback.js';
-import { serveMember } from '../rpc/served-member.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { encodeHeaders } from '../../../server/rpc/http2/hpack-encoder.ts';
+import { startServer } from '../../../server/server.ts';
+import { Authority } from '../../harness/certificates.ts';
+import { type Fields, GRPC, requestFrame } from '../rpc/grpc/raw-calls.ts';
+import { frame, headersFrame, number32, PREFACE } from '../rpc/http2/loopback.ts';
+import { serveMember } from '../rpc/served-member.ts';
 
 interface BadRequest {
   readonly name: string;

@@ -6,15 +6,15 @@ import { get as getSecurely, request as requestSecurely } from 'node:https';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
-import { systemClock } from '../../../server/lib/clock.js';
-import { endpointUrl } from '../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { Certificates } from '../../../server/tls/certificates.js';
-import { Authority } from '../../harness/certificates.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { type ServedMember, serveMember } from '../rpc/served-member.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { systemClock } from '../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
+import { Certificates } from '../../../server/tls/certificates.ts';
+import { Authority } from '../../harness/certificates.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { type ServedMember, serveMember } from '../rpc/served-member.ts';
 
 let member: ServedMember;
 

@@ -1,6 +1,6 @@
 /** Details of responses on which the tests of etcd 3.7 and of Kubernetes rely, read through the JSON gateway. */
 import { beforeEach, expect, it } from 'vitest';
-import { type ServedMember, serveMember } from '../rpc/served-member.js';
+import { type ServedMember, serveMember } from '../rpc/served-member.ts';
 
 const key = btoa('color');
 let member: ServedMember;

@@ -1,12 +1,12 @@
 /** The REST API at /locks/NAME with `owner`. */
 import { type ClientRequest, request } from 'node:http';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { extendLock, releaseLock } from '../../../client/index.js';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
-import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
-import { startTimedMember } from '../../console/timed-member.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.js';
+import { extendLock, releaseLock } from '../../../client/index.ts';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
+import type { GrantEntry } from '../../../server/state/model/grant-entry.ts';
+import { startTimedMember } from '../../console/timed-member.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.ts';
 
 describe.runIf(requirePeer('quorate'))('an expiring lock over HTTP', () => {
   async function start() {

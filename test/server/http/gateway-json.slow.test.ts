@@ -2,11 +2,11 @@
 import { create, type DescField, type DescMessage, fromBinary, ScalarType, toBinary, toJson } from '@bufbuild/protobuf';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { BadJson, messageFromJson } from '../../../server/http/gateway/json-request.js';
-import { JsonSplitter } from '../../../server/http/gateway/json-splitter.js';
-import { JsonText } from '../../../server/http/gateway/json-text.js';
-import { servedServices } from '../../../server/rpc/client-services.js';
-import { gatewayMethods } from '../../../server/http/gateway/methods.js';
+import { BadJson, messageFromJson } from '../../../server/http/gateway/json-request.ts';
+import { JsonSplitter } from '../../../server/http/gateway/json-splitter.ts';
+import { JsonText } from '../../../server/http/gateway/json-text.ts';
+import { servedServices } from '../../../server/rpc/client-services.ts';
+import { gatewayMethods } from '../../../server/http/gateway/methods.ts';
 
 const methods = gatewayMethods();
 

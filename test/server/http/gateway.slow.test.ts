@@ -6,11 +6,11 @@ import { text } from 'node:stream/consumers';
 import type { DescMessage } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect as connectClient } from '../../../client/index.js';
-import { JsonText } from '../../../server/http/gateway/json-text.js';
-import { gatewayMethods } from '../../../server/http/gateway/methods.js';
-import { CallStats } from '../../../server/stats/call-stats.js';
-import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.js';
+import { connect as connectClient } from '../../../client/index.ts';
+import { JsonText } from '../../../server/http/gateway/json-text.ts';
+import { gatewayMethods } from '../../../server/http/gateway/methods.ts';
+import { CallStats } from '../../../server/stats/call-stats.ts';
+import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.ts';
 
 let member: ServedMember;
 

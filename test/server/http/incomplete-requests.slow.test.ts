@@ -2,14 +2,14 @@
 import { once } from 'node:events';
 import { connect as connectHttp2, constants } from 'node:http2';
 import { connect } from 'node:net';
-import { PutRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
+import { PutRequest } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseKeepAliveRequest } from '../../../proto/gen/etcd/lease.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { flag, frameType } from '../../../server/rpc/http2/frames.js';
-import { type Fields, GRPC, grpcMessage, GZIP, requestFrame } from '../rpc/grpc/raw-calls.js';
-import { frame, NOTHING, number32, RawClient } from '../rpc/http2/loopback.js';
-import { serveMember } from '../rpc/served-member.js';
+import { flag, frameType } from '../../../server/rpc/http2/frames.ts';
+import { type Fields, GRPC, grpcMessage, GZIP, requestFrame } from '../rpc/grpc/raw-calls.ts';
+import { frame, NOTHING, number32, RawClient } from '../rpc/http2/loopback.ts';
+import { serveMember } from '../rpc/served-member.ts';
 
 interface Request {
   /** Method and path. LEASE stands for the lease of a held lock. */

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { put } from '../state/commands.js';
-import { serveMember } from '../rpc/served-member.js';
+import { put } from '../state/commands.ts';
+import { serveMember } from '../rpc/served-member.ts';
 
 it('GET /kv/?list loads only the values of the requested page, at the current and at an old revision', async () => {
   const member = await serveMember();

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { isLocal } from '../../../server/http/console/local-request.js';
+import { isLocal } from '../../../server/http/console/local-request.ts';
 
 it.each([
   ['a browser on the machine', '::ffff:127.0.0.1', { host: '127.0.0.1:2379', origin: 'http://127.0.0.1:2379' }, true],

@@ -1,10 +1,10 @@
 /** A REST request that names one lock and a lease. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { startTimedMember } from '../../console/timed-member.js';
-import { requirePeer } from '../../harness/etcd.js';
-import { serveMember } from '../rpc/served-member.js';
-import { acquire } from '../state/grant-commands.js';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { startTimedMember } from '../../console/timed-member.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { serveMember } from '../rpc/served-member.ts';
+import { acquire } from '../state/grant-commands.ts';
 
 interface Lock {
   readonly lease: string;

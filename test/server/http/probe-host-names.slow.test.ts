@@ -2,8 +2,8 @@ import dns from 'node:dns/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { isIP } from 'node:net';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { ProbeServer } from '../../../server/http/probe-server.js';
-import { endpointUrl } from '../../../server/lib/endpoint-url.js';
+import { ProbeServer } from '../../../server/http/probe-server.ts';
+import { endpointUrl } from '../../../server/lib/endpoint-url.ts';
 
 beforeEach(() => {
   const { lookup } = dns;

@@ -2,11 +2,11 @@ import { request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { ProbeServer } from '../../../server/http/probe-server.js';
-import { endpointUrl, parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
-import type { Check, Health } from '../../../server/member/health.js';
-import { ListenError } from '../../../server/rpc/listener/bind-all.js';
-import { freePort } from '../../harness/ports.js';
+import { ProbeServer } from '../../../server/http/probe-server.ts';
+import { endpointUrl, parseEndpointUrl } from '../../../server/lib/endpoint-url.ts';
+import type { Check, Health } from '../../../server/member/health.ts';
+import { ListenError } from '../../../server/rpc/listener/bind-all.ts';
+import { freePort } from '../../harness/ports.ts';
 
 let server: ProbeServer;
 let url: string;

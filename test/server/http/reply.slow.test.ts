@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { createExchange, replyAndDiscardRequest } from '../../../server/http/reply.js';
+import { createExchange, replyAndDiscardRequest } from '../../../server/http/reply.ts';
 
 let server: Server;
 let client: Socket;

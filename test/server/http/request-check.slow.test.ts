@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { type HttpResponse, serveMember } from '../rpc/served-member.js';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { type HttpResponse, serveMember } from '../rpc/served-member.ts';
 
 const logged: string[] = [];
 const logger = { ...silentLogger, warn: (message: string) => void logged.push(message) };

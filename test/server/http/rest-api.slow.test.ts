@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { type ClientRequest, get, type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { connect as connectClient } from '../../../client/index.js';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
-import { acquire } from '../state/grant-commands.js';
-import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.js';
+import { connect as connectClient } from '../../../client/index.ts';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.ts';
+import { acquire } from '../state/grant-commands.ts';
+import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.ts';
 
 let member: ServedMember;
 

@@ -2,13 +2,13 @@
 import { get, type RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeAll, expect, it } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
-import { ProbeServer } from '../../../server/http/probe-server.js';
-import { systemClock } from '../../../server/lib/clock.js';
-import { endpointUrl } from '../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { Certificates } from '../../../server/tls/certificates.js';
-import { Authority, type Issued } from '../../harness/certificates.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { ProbeServer } from '../../../server/http/probe-server.ts';
+import { systemClock } from '../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { Certificates } from '../../../server/tls/certificates.ts';
+import { Authority, type Issued } from '../../harness/certificates.ts';
 
 let authority: Authority;
 let own: Issued;

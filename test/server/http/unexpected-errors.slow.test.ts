@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { JsonText } from '../../../server/http/gateway/json-text.js';
-import { ProbeServer } from '../../../server/http/probe-server.js';
-import { endpointUrl } from '../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { serveMember } from '../rpc/served-member.js';
+import { JsonText } from '../../../server/http/gateway/json-text.ts';
+import { ProbeServer } from '../../../server/http/probe-server.ts';
+import { endpointUrl } from '../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { serveMember } from '../rpc/served-member.ts';
 
 const error = new RangeError('injected');
 const MESSAGE = 'request failed with an unexpected error';

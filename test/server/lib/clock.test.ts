@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { type Clock, systemClock } from '../../../client/lib/clock.js';
+import { type Clock, systemClock } from '../../../client/lib/clock.ts';
 
 describe.each(['server', 'client'])('systemClock.setTimer of the %s', (side) => {
   let clock: Clock;

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { CRC_START, crcOver, crcTables } from '../../../server/lib/crc.js';
+import { CRC_START, crcOver, crcTables } from '../../../server/lib/crc.ts';
 
 test('crcOver matches zlib.crc32 for any byte range, computed incrementally', async () => {
   const tables = crcTables(0xedb8_8320);

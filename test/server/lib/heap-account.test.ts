@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { HeapAccount, HeapError } from '../../../server/lib/heap-account.js';
-import { roomFor, shareOf } from '../../../server/lib/memory-budget.js';
+import { HeapAccount, HeapError } from '../../../server/lib/heap-account.ts';
+import { roomFor, shareOf } from '../../../server/lib/memory-budget.ts';
 
 const MIB = 1024 * 1024;
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { Heap } from '../../../server/lib/heap.js';
-import { seededRandom } from '../../../server/lib/random.js';
+import { Heap } from '../../../server/lib/heap.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
 
 it('the min-heap pops its smallest element after random insertions, pops and filtering', () => {
   const random = seededRandom(1);

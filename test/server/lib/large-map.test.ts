@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
-import { LargeMap } from '../../../server/lib/large-map.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import { firstSeed } from '../../harness/seed.js';
+import { LargeMap } from '../../../server/lib/large-map.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { firstSeed } from '../../harness/seed.ts';
 
 const SEED = firstSeed();
 

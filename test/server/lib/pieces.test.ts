@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { append } from '../../../server/lib/pieces.js';
+import { append } from '../../../server/lib/pieces.ts';
 
 const BYTES = 10_000;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { RequestMemory } from '../../../server/lib/request-memory.js';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { RequestMemory } from '../../../server/lib/request-memory.ts';
 
 const MIB = 1024 * 1024;
 const withCode = (code: string): Error => expect.objectContaining({ code }) as Error;

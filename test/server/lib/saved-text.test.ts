@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { decodeSavedSecret, decodeSavedText } from '../../../common/saved-text.js';
+import { decodeSavedSecret, decodeSavedText } from '../../../common/saved-text.ts';
 
 const encodings: Record<string, (text: string) => Buffer> = {
   'UTF-8': (text) => Buffer.from(text),

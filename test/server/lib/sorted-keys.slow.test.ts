@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import { SortedKeys } from '../../../server/lib/sorted-keys.js';
-import { firstSeed } from '../../harness/seed.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { SortedKeys } from '../../../server/lib/sorted-keys.ts';
+import { firstSeed } from '../../harness/seed.ts';
 
 const SEED = firstSeed();
 

@@ -5,9 +5,9 @@
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../common/assert.js';
-import { WireReader } from '../../../server/lib/wire-reader.js';
-import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../../server/lib/wire-writer.js';
+import { InvariantError } from '../../../common/assert.ts';
+import { WireReader } from '../../../server/lib/wire-reader.ts';
+import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../../server/lib/wire-writer.ts';
 
 /** Safe integers, including those around each power of two, where the varint length changes. */
 const safe = fc.oneof(

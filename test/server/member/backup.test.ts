@@ -1,7 +1,7 @@
 /** Which writes a backup contains if its member lags or has no quorum. */
 import { expect, it } from 'vitest';
-import { NodeCluster, type RunningMember } from '../node/node-cluster.js';
-import { put } from '../node/requests.js';
+import { NodeCluster, type RunningMember } from '../node/node-cluster.ts';
+import { put } from '../node/requests.ts';
 
 /** Starts a cluster in which `member` receives no log entries until `resume`, and so misses revision 2. */
 async function startLagging() {

@@ -1,8 +1,8 @@
 /** Tests the permissions and limits of lease bindings on a member. */
 import { expect, it } from 'vitest';
-import { LIMITS } from '../../../server/node/limits.js';
-import { MEMBER, NOBODY } from '../../../server/state/model/caller.js';
-import { SdkCluster, SLOW_TICKS } from '../../client/sdk-cluster.js';
+import { LIMITS } from '../../../server/node/limits.ts';
+import { MEMBER, NOBODY } from '../../../server/state/model/caller.ts';
+import { SdkCluster, SLOW_TICKS } from '../../client/sdk-cluster.ts';
 
 const BINDING = { graceMs: 500, sequence: 1n, epoch: '' };
 const ignore = (): void => undefined;

@@ -1,6 +1,6 @@
 import { setImmediate as settled } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { DelayedWrites } from '../../../server/member/delayed-writes.js';
+import { DelayedWrites } from '../../../server/member/delayed-writes.ts';
 
 function start() {
   const writes = new DelayedWrites();

@@ -1,11 +1,11 @@
 /** Tests what members report about themselves and their peers, on a virtual clock. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { ClusterEvents, EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.js';
-import { type ClusterEvent, type MemberReport, RENEWALS_MAX } from '../../../server/member/diagnosis/diagnosis.js';
-import { NOBODY } from '../../../server/state/model/caller.js';
-import { type ClusterOptions, NodeCluster, type RunningMember } from '../node/node-cluster.js';
-import { put } from '../node/requests.js';
-import { acquire } from '../state/grant-commands.js';
+import { ClusterEvents, EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.ts';
+import { type ClusterEvent, type MemberReport, RENEWALS_MAX } from '../../../server/member/diagnosis/diagnosis.ts';
+import { NOBODY } from '../../../server/state/model/caller.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from '../node/node-cluster.ts';
+import { put } from '../node/requests.ts';
+import { acquire } from '../state/grant-commands.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

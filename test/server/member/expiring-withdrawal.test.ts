@@ -1,8 +1,8 @@
 /** Tests the withdrawal of a request for an expiring lock before, at and after the raise to feature level 10. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { FEATURES } from '../../../server/node/options.js';
-import { NodeCluster } from '../node/node-cluster.js';
-import { acquire, release } from '../state/grant-commands.js';
+import { FEATURES } from '../../../server/node/options.ts';
+import { NodeCluster } from '../node/node-cluster.ts';
+import { acquire, release } from '../state/grant-commands.ts';
 
 const DURATION_MS = 300_000;
 

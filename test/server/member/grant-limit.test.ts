@@ -1,8 +1,8 @@
 import { expect, it, vi } from 'vitest';
-import { GRANT_ENTRIES_MAX } from '../../../server/member/owner-limits.js';
-import { NodeCluster } from '../node/node-cluster.js';
-import { acquire, release } from '../state/grant-commands.js';
-import { withReserve } from '../../../server/lib/owners.js';
+import { GRANT_ENTRIES_MAX } from '../../../server/member/owner-limits.ts';
+import { NodeCluster } from '../node/node-cluster.ts';
+import { acquire, release } from '../state/grant-commands.ts';
+import { withReserve } from '../../../server/lib/owners.ts';
 
 it('at the limit of lock holders and waiters, a new acquire fails, but a retried acquire and a release succeed', async () => {
   const cluster = new NodeCluster(1);

@@ -1,13 +1,13 @@
 /** Tests grants on a cluster in virtual time: which responses each member gives, and when. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../../server/member/member.js';
-import type { QueuesReply } from '../../../server/member/grant-member.js';
-import { EVERY_NAME } from '../../../server/member/grant-member.js';
-import { rankedNames } from '../../../server/member/grant-ranking.js';
-import { GrantTable } from '../../../server/state/grant/grant-table.js';
-import { codeOf } from '../../harness/error-codes.js';
-import { acquire, release } from '../state/grant-commands.js';
-import { NodeCluster, type RunningMember } from '../node/node-cluster.js';
+import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../../server/member/member.ts';
+import type { QueuesReply } from '../../../server/member/grant-member.ts';
+import { EVERY_NAME } from '../../../server/member/grant-member.ts';
+import { rankedNames } from '../../../server/member/grant-ranking.ts';
+import { GrantTable } from '../../../server/state/grant/grant-table.ts';
+import { codeOf } from '../../harness/error-codes.ts';
+import { acquire, release } from '../state/grant-commands.ts';
+import { NodeCluster, type RunningMember } from '../node/node-cluster.ts';
 
 let cluster: NodeCluster;
 afterEach(async () => {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { MemberHealth } from '../../../server/member/health.js';
-import { NodeCluster } from '../node/node-cluster.js';
+import { MemberHealth } from '../../../server/member/health.ts';
+import { NodeCluster } from '../node/node-cluster.ts';
 
 /** Returns the names of the failing checks. */
 const failing = (health: MemberHealth): readonly string[] =>

@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { LIMITS } from '../../../server/node/limits.js';
-import { codeOf } from '../../harness/error-codes.js';
-import { NodeCluster, type RunningMember } from '../node/node-cluster.js';
-import { compact, del, get, getAll, put, txn } from '../node/requests.js';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
+import { LIMITS } from '../../../server/node/limits.ts';
+import { codeOf } from '../../harness/error-codes.ts';
+import { NodeCluster, type RunningMember } from '../node/node-cluster.ts';
+import { compact, del, get, getAll, put, txn } from '../node/requests.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

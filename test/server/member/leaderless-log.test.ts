@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { LogFields } from '../../../server/lib/logger.js';
-import { LeaderlessLog } from '../../../server/member/diagnosis/leaderless-log.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import type { LogFields } from '../../../server/lib/logger.ts';
+import { LeaderlessLog } from '../../../server/member/diagnosis/leaderless-log.ts';
+import { VirtualClock } from '../node/virtual-clock.ts';
 
 it('a member without a leader logs the reason within 10 s, and then once a minute', async () => {
   const clock = new VirtualClock();

@@ -1,17 +1,17 @@
 /** Events, log lines and former holders of locks that end without a release, on a virtual clock. */
 import { describe, expect, it } from 'vitest';
-import type { LogFields } from '../../../server/lib/logger.js';
-import { ClusterEvents, EVENTS_MAX, LOCK_EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.js';
-import { LostLocks, NAMED_PER_GROUP_MAX } from '../../../server/member/diagnosis/lost-locks.js';
-import { lossCause } from '../../../server/member/diagnosis/loss-cause.js';
-import { GrantStats } from '../../../server/metrics/grant-stats.js';
-import { levelOf } from '../../../server/state/command-level.js';
-import { NOBODY } from '../../../server/state/model/caller.js';
-import type { Command } from '../../../server/state/model/command.js';
-import { type GrantEntry, newEntry } from '../../../server/state/model/grant-entry.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { NodeCluster, type RunningMember } from '../node/node-cluster.js';
-import { acquire, release } from '../state/grant-commands.js';
+import type { LogFields } from '../../../server/lib/logger.ts';
+import { ClusterEvents, EVENTS_MAX, LOCK_EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.ts';
+import { LostLocks, NAMED_PER_GROUP_MAX } from '../../../server/member/diagnosis/lost-locks.ts';
+import { lossCause } from '../../../server/member/diagnosis/loss-cause.ts';
+import { GrantStats } from '../../../server/metrics/grant-stats.ts';
+import { levelOf } from '../../../server/state/command-level.ts';
+import { NOBODY } from '../../../server/state/model/caller.ts';
+import type { Command } from '../../../server/state/model/command.ts';
+import { type GrantEntry, newEntry } from '../../../server/state/model/grant-entry.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { NodeCluster, type RunningMember } from '../node/node-cluster.ts';
+import { acquire, release } from '../state/grant-commands.ts';
 
 describe('the events of a cluster', () => {
   async function start(size: number) {

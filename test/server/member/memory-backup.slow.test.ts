@@ -1,16 +1,16 @@
 /** The backup of a member whose data directory is damaged. */
 import { expect, it, vi } from 'vitest';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { openMemoryBackup } from '../../../server/member/backup/memory-backup.js';
-import { Requests } from '../../../server/member/requests.js';
-import type { AuthChange, Command } from '../../../server/state/model/command.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import type { BackupReader, StateRecords } from '../../../server/storage/member-store.js';
-import { NodeCluster } from '../node/node-cluster.js';
-import { compact, del, put, txn } from '../node/requests.js';
-import { grant, revoke, sessionOpen } from '../state/commands.js';
-import { acquire, release } from '../state/grant-commands.js';
-import { readerOf, restoredFrom } from '../storage/etcd-snapshot/backup-kit.js';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { openMemoryBackup } from '../../../server/member/backup/memory-backup.ts';
+import { Requests } from '../../../server/member/requests.ts';
+import type { AuthChange, Command } from '../../../server/state/model/command.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import type { BackupReader, StateRecords } from '../../../server/storage/member-store.ts';
+import { NodeCluster } from '../node/node-cluster.ts';
+import { compact, del, put, txn } from '../node/requests.ts';
+import { grant, revoke, sessionOpen } from '../state/commands.ts';
+import { acquire, release } from '../state/grant-commands.ts';
+import { readerOf, restoredFrom } from '../storage/etcd-snapshot/backup-kit.ts';
 
 const TTL_MS = 600_000;
 

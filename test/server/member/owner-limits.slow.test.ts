@@ -1,14 +1,14 @@
 /** The reserve above each limit on a count, and the owners of leases, locks and sessions. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { isHeapReserved, withReserve } from '../../../server/lib/owners.js';
-import { AS_MEMBER } from '../../../server/member/member.js';
-import { STATE_LIMITS } from '../../../server/member/owner-limits.js';
-import type { Command } from '../../../server/state/model/command.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { SdkCluster } from '../../client/sdk-cluster.js';
-import { acquire, lockNames } from '../state/grant-commands.js';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { isHeapReserved, withReserve } from '../../../server/lib/owners.ts';
+import { AS_MEMBER } from '../../../server/member/member.ts';
+import { STATE_LIMITS } from '../../../server/member/owner-limits.ts';
+import type { Command } from '../../../server/state/model/command.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { SdkCluster } from '../../client/sdk-cluster.ts';
+import { acquire, lockNames } from '../state/grant-commands.ts';
 
 async function start() {
   const cluster = new SdkCluster(1);

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { systemClock } from '../../../server/lib/clock.js';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { RANGE_KEYS_MAX, RangeReader } from '../../../server/member/range-reader.js';
-import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
+import { systemClock } from '../../../server/lib/clock.ts';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { RANGE_KEYS_MAX, RangeReader } from '../../../server/member/range-reader.ts';
+import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.ts';
 
 const KEYS = 1_000;
 

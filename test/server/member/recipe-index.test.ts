@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { INDEXED_OBJECTS_MAX, INDEXED_PREFIX_BYTES_MAX, RecipeIndex } from '../../../server/member/recipe-index.js';
-import type { Command } from '../../../server/state/model/command.js';
-import type { Event } from '../../../server/state/model/result.js';
-import { prefixKeyRange } from '../../../server/state/model/key-range.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
+import { INDEXED_OBJECTS_MAX, INDEXED_PREFIX_BYTES_MAX, RecipeIndex } from '../../../server/member/recipe-index.ts';
+import type { Command } from '../../../server/state/model/command.ts';
+import type { Event } from '../../../server/state/model/result.ts';
+import { prefixKeyRange } from '../../../server/state/model/key-range.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
 
 class FakeNode {
   machine = StateMachine.create({ members: [] });

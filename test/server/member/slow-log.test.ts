@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { LogFields } from '../../../server/lib/logger.js';
-import { SLOW_LOG_INTERVAL_MS, SlowLog } from '../../../server/member/diagnosis/slow-log.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import type { LogFields } from '../../../server/lib/logger.ts';
+import { SLOW_LOG_INTERVAL_MS, SlowLog } from '../../../server/member/diagnosis/slow-log.ts';
+import { VirtualClock } from '../node/virtual-clock.ts';
 
 const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
 

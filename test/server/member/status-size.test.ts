@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { NodeCluster } from '../node/node-cluster.js';
+import { NodeCluster } from '../node/node-cluster.ts';
 
 it('a burst of Status requests shares the size of the data directory, until a defragmentation or the next second', async () => {
   const cluster = new NodeCluster(1);

@@ -1,10 +1,10 @@
 /** A short transaction can name the same keys thousands of times. Its CPU time and its heap must stay bounded. */
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import type { TxnOp } from '../../../server/state/model/command.js';
-import { KeyHistory } from '../../../server/state/mvcc/key-history.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { serveMember } from '../rpc/served-member.js';
-import { del, put, range, txn } from '../state/commands.js';
+import type { TxnOp } from '../../../server/state/model/command.ts';
+import { KeyHistory } from '../../../server/state/mvcc/key-history.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { serveMember } from '../rpc/served-member.ts';
+import { del, put, range, txn } from '../state/commands.ts';
 
 const KEYS = 10_000;
 const keyOf = (number: number): string => `k${String(number).padStart(5, '0')}`;

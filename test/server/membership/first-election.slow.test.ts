@@ -1,7 +1,7 @@
 /** Tests when a newly started member campaigns before its first election timeout. */
 import { expect, it } from 'vitest';
-import { FirstElection } from '../../../server/membership/first-election.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import { FirstElection } from '../../../server/membership/first-election.ts';
+import { VirtualClock } from '../node/virtual-clock.ts';
 
 const HEARTBEAT_MS = 100;
 const ELECTION_MS = 1_000;

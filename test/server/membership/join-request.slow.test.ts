@@ -1,7 +1,7 @@
 /** Tests which membership change a join request causes if the member list has an unstarted member at its address. */
 import { expect, it } from 'vitest';
-import type { MemberChange } from '../../../server/member/member.js';
-import { admit } from '../../../server/membership/join-request.js';
+import type { MemberChange } from '../../../server/member/member.ts';
+import { admit } from '../../../server/membership/join-request.ts';
 
 it.each([
   ['http://q-3:2380', []],

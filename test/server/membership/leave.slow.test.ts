@@ -1,11 +1,11 @@
 /** Tests when a stopping pod removes its member from the cluster, and how long it retries. */
 import { describe, expect, it } from 'vitest';
-import { isSurplus, leaveIfSurplus, leaveMsMax } from '../../../server/membership/leave.js';
-import type { Scale } from '../../../server/membership/stateful-set.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
-import type { MemberChange } from '../../../server/member/member.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import { isSurplus, leaveIfSurplus, leaveMsMax } from '../../../server/membership/leave.ts';
+import type { Scale } from '../../../server/membership/stateful-set.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
+import type { MemberChange } from '../../../server/member/member.ts';
+import { VirtualClock } from '../node/virtual-clock.ts';
 
 const scale = (replicas: number, more: Partial<Scale> = {}): Scale => ({
   firstNumber: 0,

@@ -1,12 +1,12 @@
 /** Tests when unreachable members of a StatefulSet are removed, and how they affect readiness. */
 import { expect, it } from 'vitest';
-import { parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { MissingMembers } from '../../../server/membership/missing-members.js';
-import type { Scale } from '../../../server/membership/stateful-set.js';
-import { helloRefusal, hello, REMOVED } from '../../../server/rpc/peer/peer-frames.js';
-import type { MemberInfo } from '../../../server/state/model/result.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import { parseEndpointUrl } from '../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { MissingMembers } from '../../../server/membership/missing-members.ts';
+import type { Scale } from '../../../server/membership/stateful-set.ts';
+import { helloRefusal, hello, REMOVED } from '../../../server/rpc/peer/peer-frames.ts';
+import type { MemberInfo } from '../../../server/state/model/result.ts';
+import { VirtualClock } from '../node/virtual-clock.ts';
 
 const scale = (replicas: number, isDeleted = false): Scale => ({ firstNumber: 0, replicas, isDeleted });
 const pod = (ordinal: number, more: Partial<MemberInfo> = {}): MemberInfo => ({

@@ -4,8 +4,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { type DnsSettings, isServicePod } from '../../../server/membership/service-pods.js';
-import { DnsServer } from '../../harness/dns-server.js';
+import { type DnsSettings, isServicePod } from '../../../server/membership/service-pods.ts';
+import { DnsServer } from '../../harness/dns-server.ts';
 
 const IP = '10.0.0.1';
 const PEER = 'q-1.peers.shop.svc.cluster.local';

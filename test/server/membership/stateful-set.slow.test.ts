@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type ApiAccess, apiAccess, scaleReader } from '../../../server/membership/stateful-set.js';
+import { type ApiAccess, apiAccess, scaleReader } from '../../../server/membership/stateful-set.ts';
 
 const testdata = resolve(import.meta.dirname, '../../testdata/kubernetes');
 const read = (file: string): string => readFileSync(join(testdata, file), 'utf8');

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { CallStats } from '../../../server/stats/call-stats.js';
-import { Traffic } from '../../../server/stats/traffic.js';
-import { addCallMetrics } from '../../../server/metrics/call-metrics.js';
-import { MetricSet } from '../../../server/metrics/metric-set.js';
-import { parsePage } from '../../deploy/monitoring/scrape.js';
+import { CallStats } from '../../../server/stats/call-stats.ts';
+import { Traffic } from '../../../server/stats/traffic.ts';
+import { addCallMetrics } from '../../../server/metrics/call-metrics.ts';
+import { MetricSet } from '../../../server/metrics/metric-set.ts';
+import { parsePage } from '../../deploy/monitoring/scrape.ts';
 
 it('quorate_session_requests_total counts done, canceled, refused and failed requests separately', async () => {
   const calls = new CallStats();

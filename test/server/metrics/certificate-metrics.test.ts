@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { addCertificateMetrics } from '../../../server/metrics/metrics-page.js';
-import { MetricSet } from '../../../server/metrics/metric-set.js';
-import { parsePage } from '../../deploy/monitoring/scrape.js';
+import { addCertificateMetrics } from '../../../server/metrics/metrics-page.ts';
+import { MetricSet } from '../../../server/metrics/metric-set.ts';
+import { parsePage } from '../../deploy/monitoring/scrape.ts';
 
 it('the certificate metric reports the current expiry time for each TLS port', async () => {
   const metrics = new MetricSet();

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterStats } from '../../../server/metrics/cluster-stats.js';
-import { GrantStats } from '../../../server/metrics/grant-stats.js';
-import type { Command, GrantAcquireCommand, Stamp } from '../../../server/state/model/command.js';
-import type { Applied } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
+import { ClusterStats } from '../../../server/metrics/cluster-stats.ts';
+import { GrantStats } from '../../../server/metrics/grant-stats.ts';
+import type { Command, GrantAcquireCommand, Stamp } from '../../../server/state/model/command.ts';
+import type { Applied } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
 
 let now: number;
 let leads: boolean;

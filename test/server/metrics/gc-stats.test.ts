@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { GcStats, occupiedHeapBytes } from '../../../server/metrics/gc-stats.js';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { GcStats, occupiedHeapBytes } from '../../../server/metrics/gc-stats.ts';
 
 it("after a full garbage collection, the member's memory accounting receives the measured live heap size", async () => {
   const heap = new HeapAccount();

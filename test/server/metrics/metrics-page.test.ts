@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { systemClock as clock } from '../../../server/lib/clock.js';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { silentLogger as logger } from '../../../server/lib/logger.js';
-import { MetricsPage } from '../../../server/metrics/metrics-page.js';
-import { Stats } from '../../../server/stats/stats.js';
+import { systemClock as clock } from '../../../server/lib/clock.ts';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { silentLogger as logger } from '../../../server/lib/logger.ts';
+import { MetricsPage } from '../../../server/metrics/metrics-page.ts';
+import { Stats } from '../../../server/stats/stats.ts';
 
 it('concurrent metrics scrapes share one response, and a later scrape gets a new one', async () => {
   const certificates = { client: undefined, peer: undefined };

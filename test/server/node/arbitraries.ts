@@ -1,8 +1,8 @@
 /** fast-check generators for the commands, log entries and Raft messages that members write. */
 import * as fc from 'fast-check';
-import type { ConfState, Entry, Message, SnapshotMeta } from '../../../server/raft/types.js';
-import type { Command, Compare, RangeQuery, Stamp, TxnCommand, TxnOp } from '../../../server/state/model/command.js';
-import type { AcquireRequest, GrantEntry } from '../../../server/state/model/grant-entry.js';
+import type { ConfState, Entry, Message, SnapshotMeta } from '../../../server/raft/types.ts';
+import type { Command, Compare, RangeQuery, Stamp, TxnCommand, TxnOp } from '../../../server/state/model/command.ts';
+import type { AcquireRequest, GrantEntry } from '../../../server/state/model/grant-entry.ts';
 
 const byteString = fc.uint8Array({ maxLength: 20 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
 const safe = fc.oneof(fc.nat(1000), fc.maxSafeNat());

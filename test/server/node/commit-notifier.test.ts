@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { CommitNotifier } from '../../../server/node/commit-notifier.js';
-import { LIMITS } from '../../../server/node/limits.js';
-import { NodeCluster } from './node-cluster.js';
-import { put } from './requests.js';
-import { VirtualClock } from './virtual-clock.js';
+import { CommitNotifier } from '../../../server/node/commit-notifier.ts';
+import { LIMITS } from '../../../server/node/limits.ts';
+import { NodeCluster } from './node-cluster.ts';
+import { put } from './requests.ts';
+import { VirtualClock } from './virtual-clock.ts';
 
 function build() {
   const clock = new VirtualClock();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { Conditions } from '../../../server/node/conditions.js';
-import { microtasks, VirtualClock } from './virtual-clock.js';
+import { Conditions } from '../../../server/node/conditions.ts';
+import { microtasks, VirtualClock } from './virtual-clock.ts';
 
 describe('Conditions.until (waits for a predicate)', () => {
   it('resolves at once if the predicate is true, and otherwise rechecks it only when settle() is called', async () => {

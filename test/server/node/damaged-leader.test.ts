@@ -1,9 +1,9 @@
 /** A leader that cannot read its state from a damaged data directory. */
 import { expect, it, vi } from 'vitest';
-import { EngineError } from '../../../server/storage/engine/engine.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import { NodeCluster } from './node-cluster.js';
-import { put } from './requests.js';
+import { EngineError } from '../../../server/storage/engine/engine.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { NodeCluster } from './node-cluster.ts';
+import { put } from './requests.ts';
 
 it('a damaged leader that cannot read a snapshot keeps serving, and pauses before the next attempt', async () => {
   const engines = new Map<bigint, MemoryEngine>();

@@ -3,10 +3,10 @@
  * disk after a restart, or from a snapshot.
  */
 import { afterEach, describe, expect, it } from 'vitest';
-import { spec } from '../watch/hub-kit.js';
-import { NodeCluster, type RunningMember } from './node-cluster.js';
-import { del, put, txn } from './requests.js';
-import { Watching } from './watching.js';
+import { spec } from '../watch/hub-kit.ts';
+import { NodeCluster, type RunningMember } from './node-cluster.ts';
+import { del, put, txn } from './requests.ts';
+import { Watching } from './watching.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { NodeCluster } from './node-cluster.js';
+import { NodeCluster } from './node-cluster.ts';
 
 it("a lone survivor expects a new leader for one election timeout after the leader's exit", async () => {
   const cluster = new NodeCluster(2);

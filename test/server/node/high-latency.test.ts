@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { NodeCluster, type RunningMember } from './node-cluster.js';
-import { get, put } from './requests.js';
+import { NodeCluster, type RunningMember } from './node-cluster.ts';
+import { get, put } from './requests.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

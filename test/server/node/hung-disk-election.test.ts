@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { NodeCluster } from './node-cluster.js';
+import { NodeCluster } from './node-cluster.ts';
 
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { LIMITS } from '../../../server/node/limits.js';
-import { Ticker } from '../../../server/node/loop-timing.js';
-import { tickMs } from '../../../server/node/options.js';
-import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from './node-cluster.js';
-import { VirtualClock } from './virtual-clock.js';
+import { LIMITS } from '../../../server/node/limits.ts';
+import { Ticker } from '../../../server/node/loop-timing.ts';
+import { tickMs } from '../../../server/node/options.ts';
+import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from './node-cluster.ts';
+import { VirtualClock } from './virtual-clock.ts';
 
 const TICK_MS = tickMs(TEST_OPTIONS);
 /** Offsets that spread an event over the heartbeat interval. */

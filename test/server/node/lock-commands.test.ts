@@ -1,7 +1,7 @@
 /** Steals, large lock requests and forced revocations in a cluster of three members. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { acquire, lockNames } from '../state/grant-commands.js';
-import { NodeCluster } from './node-cluster.js';
+import { acquire, lockNames } from '../state/grant-commands.ts';
+import { NodeCluster } from './node-cluster.ts';
 
 /** Starts three members, of which member 1 leads. Lease 1 holds 16 locks. */
 async function start(): Promise<NodeCluster> {

@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
-import { NodeCluster } from './node-cluster.js';
-import { put } from './requests.js';
+import { NodeCluster } from './node-cluster.ts';
+import { put } from './requests.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

@@ -1,11 +1,11 @@
 /** Tests large deletions and compactions on a member. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { LIMITS } from '../../../server/node/limits.js';
-import type { Command, Stamp } from '../../../server/state/model/command.js';
-import { KeyHistory } from '../../../server/state/mvcc/key-history.js';
-import { grant, revoke, sessionOpen, txn } from '../state/commands.js';
-import { NodeCluster } from './node-cluster.js';
-import { compact, del, getAll, put } from './requests.js';
+import { LIMITS } from '../../../server/node/limits.ts';
+import type { Command, Stamp } from '../../../server/state/model/command.ts';
+import { KeyHistory } from '../../../server/state/mvcc/key-history.ts';
+import { grant, revoke, sessionOpen, txn } from '../state/commands.ts';
+import { NodeCluster } from './node-cluster.ts';
+import { compact, del, getAll, put } from './requests.ts';
 
 const KEYS = 6_000;
 

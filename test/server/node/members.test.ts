@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Raft } from '../../../server/raft/raft.js';
-import type { ChangeMemberCommand } from '../../../server/state/model/command.js';
-import type { Applied } from '../../../server/state/model/result.js';
-import { NodeCluster, type RunningMember } from './node-cluster.js';
-import { get, put } from './requests.js';
+import { Raft } from '../../../server/raft/raft.ts';
+import type { ChangeMemberCommand } from '../../../server/state/model/command.ts';
+import type { Applied } from '../../../server/state/model/result.ts';
+import { NodeCluster, type RunningMember } from './node-cluster.ts';
+import { get, put } from './requests.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

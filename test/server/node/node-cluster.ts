@@ -2,29 +2,29 @@
  * An in-process cluster for tests: the real node, state machine and store on in-memory disks, a virtual clock and a
  * simulated network. Tests can drop, duplicate and delay messages, cut links, fail disks, and pause or crash members.
  */
-import type { HeapAccount } from '../../../server/lib/heap-account.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import { Stats } from '../../../server/stats/stats.js';
-import type { NodeDiagnosis } from '../../../server/member/diagnosis/node-diagnosis.js';
-import { TransportTap } from '../../../server/member/diagnosis/transport-tap.js';
-import { KvMember } from '../../../server/member/kv-member.js';
-import { Tokens } from '../../../server/member/auth/tokens.js';
-import { type Features, FEATURES, type NodeOptions } from '../../../server/node/options.js';
-import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../../server/node/ports.js';
-import type { Fatal } from '../../../server/node/fatal.js';
-import { RaftNode } from '../../../server/node/raft-node.js';
-import { rebuildState } from '../../../server/node/apply/rebuild.js';
-import { createMemberServices, type MemberServices } from '../../../server/member/member-services.js';
-import type { Engine } from '../../../server/storage/engine/engine.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import { MemoryDisk, type MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import type { LoadedMember, MemberStore } from '../../../server/storage/member-store.js';
-import { openMemberStore } from '../../../server/storage/open-member-store.js';
-import { type ClockProcess, VirtualClock } from './virtual-clock.js';
-import { plainDiagnosis } from '../../../testing/virtual/plain-diagnosis.js';
-import { plainSecrets } from '../../../testing/virtual/plain-secrets.js';
+import type { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { Stats } from '../../../server/stats/stats.ts';
+import type { NodeDiagnosis } from '../../../server/member/diagnosis/node-diagnosis.ts';
+import { TransportTap } from '../../../server/member/diagnosis/transport-tap.ts';
+import { KvMember } from '../../../server/member/kv-member.ts';
+import { Tokens } from '../../../server/member/auth/tokens.ts';
+import { type Features, FEATURES, type NodeOptions } from '../../../server/node/options.ts';
+import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../../server/node/ports.ts';
+import type { Fatal } from '../../../server/node/fatal.ts';
+import { RaftNode } from '../../../server/node/raft-node.ts';
+import { rebuildState } from '../../../server/node/apply/rebuild.ts';
+import { createMemberServices, type MemberServices } from '../../../server/member/member-services.ts';
+import type { Engine } from '../../../server/storage/engine/engine.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import { MemoryDisk, type MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import type { LoadedMember, MemberStore } from '../../../server/storage/member-store.ts';
+import { openMemberStore } from '../../../server/storage/open-member-store.ts';
+import { type ClockProcess, VirtualClock } from './virtual-clock.ts';
+import { plainDiagnosis } from '../../../testing/virtual/plain-diagnosis.ts';
+import { plainSecrets } from '../../../testing/virtual/plain-secrets.ts';
 
 export const TEST_OPTIONS: NodeOptions = {
   heartbeatMs: 100,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../common/assert.js';
-import { raftConfig, requestTimeoutMs, tickMs } from '../../../server/node/options.js';
-import { assertConfig } from '../../../server/raft/config.js';
-import { TEST_OPTIONS } from './node-cluster.js';
+import { InvariantError } from '../../../common/assert.ts';
+import { raftConfig, requestTimeoutMs, tickMs } from '../../../server/node/options.ts';
+import { assertConfig } from '../../../server/raft/config.ts';
+import { TEST_OPTIONS } from './node-cluster.ts';
 
 describe('Raft node options', () => {
   it('use ten ticks per heartbeat interval', () => {

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import type { PeerMessage } from '../../../server/node/ports.js';
-import type { Message } from '../../../server/raft/types.js';
-import { NodeCluster, type RunningMember } from './node-cluster.js';
-import { get, put } from './requests.js';
+import type { PeerMessage } from '../../../server/node/ports.ts';
+import type { Message } from '../../../server/raft/types.ts';
+import { NodeCluster, type RunningMember } from './node-cluster.ts';
+import { get, put } from './requests.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

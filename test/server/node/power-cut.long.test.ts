@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { firstSeed, runs } from '../../harness/seed.js';
-import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
-import { cutPoints, powerCutRun, clusterScript } from './power-cut.js';
+import { firstSeed, runs } from '../../harness/seed.ts';
+import { shuffled, streamOf } from '../../../testing/virtual/draws.ts';
+import { cutPoints, powerCutRun, clusterScript } from './power-cut.ts';
 
 /** The number of random cut points, in addition to the sample of power-cut.slow.test.ts. `npm run test:nightly` runs all points. */
 const POINTS = runs({ always: 12, nightly: Infinity });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { Engine } from '../../../server/storage/engine/engine.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
+import type { Engine } from '../../../server/storage/engine/engine.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
 import {
   singleMemberScript,
   type CutPoint,
@@ -9,7 +9,7 @@ import {
   type PowerCutOptions,
   powerCutRun,
   clusterScript,
-} from './power-cut.js';
+} from './power-cut.ts';
 
 const singleMember: PowerCutOptions = { members: 1, script: singleMemberScript };
 const threeMembers: PowerCutOptions = { members: 3, script: clusterScript };

@@ -3,14 +3,14 @@
  * is synced, keeping any prefix of the unsynced batches. The crashed members restart and the script continues. At the
  * end, every member must hold each acknowledged write exactly once and in order.
  */
-import { QuorateError } from '../../../server/lib/quorate-error.js';
-import type { KvMember } from '../../../server/member/kv-member.js';
-import type { Command } from '../../../server/state/model/command.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import type { Engine } from '../../../server/storage/engine/engine.js';
-import type { MemoryDisk, MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.js';
-import { NodeCluster, type RunningMember } from './node-cluster.js';
-import { compact, del, get, getAll, put, txn } from './requests.js';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
+import type { KvMember } from '../../../server/member/kv-member.ts';
+import type { Command } from '../../../server/state/model/command.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import type { Engine } from '../../../server/storage/engine/engine.ts';
+import type { MemoryDisk, MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.ts';
+import { NodeCluster, type RunningMember } from './node-cluster.ts';
+import { compact, del, get, getAll, put, txn } from './requests.ts';
 
 export type Step =
   /** Concurrent requests, so that they share log entries, batches and syncs. */

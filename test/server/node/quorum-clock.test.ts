@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { FEATURE_LEVEL } from '../../../server/lib/feature-level.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import type { PeerMessage } from '../../../server/node/ports.js';
-import { QuorumClock } from '../../../server/node/quorum-clock.js';
-import { encodeFrames, messagesFrom } from '../../../server/rpc/peer/peer-frames.js';
+import { FEATURE_LEVEL } from '../../../server/lib/feature-level.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import type { PeerMessage } from '../../../server/node/ports.ts';
+import { QuorumClock } from '../../../server/node/quorum-clock.ts';
+import { encodeFrames, messagesFrom } from '../../../server/rpc/peer/peer-frames.ts';
 
 const HOUR = 3_600_000;
 const START = Date.UTC(2030, 0, 1);
@@ -17,8 +17,10 @@ class Members {
   readonly jumps: number[] = [];
   voters: bigint[];
   #now = 0;
+  readonly offsets: number[];
 
-  constructor(readonly offsets: number[]) {
+  constructor(offsets: number[]) {
+    this.offsets = offsets;
     this.voters = offsets.map((_, id) => BigInt(id));
   }
 

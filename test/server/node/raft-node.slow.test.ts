@@ -1,10 +1,10 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { USUAL_BUDGET } from '../../../server/lib/memory-budget.js';
-import { LIMITS } from '../../../server/node/limits.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { codeOf } from '../../harness/error-codes.js';
-import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.js';
-import { compact, del, get, getAll, put, txn } from './requests.js';
+import { USUAL_BUDGET } from '../../../server/lib/memory-budget.ts';
+import { LIMITS } from '../../../server/node/limits.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { codeOf } from '../../harness/error-codes.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.ts';
+import { compact, del, get, getAll, put, txn } from './requests.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { AS_MEMBER } from '../../../server/member/member.js';
-import { NodeCluster } from './node-cluster.js';
+import { AS_MEMBER } from '../../../server/member/member.ts';
+import { NodeCluster } from './node-cluster.ts';
 
 async function startThree() {
   const cluster = new NodeCluster(3);

@@ -5,8 +5,8 @@ import type {
   PutCommand,
   RangeQuery,
   TxnCommand,
-} from '../../../server/state/model/command.js';
-import { keyQuery } from '../../../server/state/key-query.js';
+} from '../../../server/state/model/command.ts';
+import { keyQuery } from '../../../server/state/key-query.ts';
 
 export function put(key: string, value: string, options: Partial<PutCommand> = {}): PutCommand {
   return { kind: 'put', key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false, ...options };

@@ -2,12 +2,12 @@
  * Tests sessions on a cluster: exactly-once writes across leader changes, restarts and snapshots; fresh reads; expiry.
  */
 import { afterEach, describe, expect, it } from 'vitest';
-import type { SessionWrite, WriteReply } from '../../../server/member/session-member.js';
-import type { Stamp } from '../../../server/state/model/command.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
-import { codeOf } from '../../harness/error-codes.js';
-import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.js';
-import { compact, get, put, txn } from './requests.js';
+import type { SessionWrite, WriteReply } from '../../../server/member/session-member.ts';
+import type { Stamp } from '../../../server/state/model/command.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.ts';
+import { codeOf } from '../../harness/error-codes.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.ts';
+import { compact, get, put, txn } from './requests.ts';
 
 const VOID = { kind: 'void' } as const;
 const SESSION_TTL_MS = 5 * 60_000;

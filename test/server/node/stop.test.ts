@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { EngineError } from '../../../server/storage/engine/engine.js';
-import { codeOf } from '../../harness/error-codes.js';
-import { NodeCluster, type RunningMember } from './node-cluster.js';
-import { get, getAll, put } from './requests.js';
+import { EngineError } from '../../../server/storage/engine/engine.ts';
+import { codeOf } from '../../harness/error-codes.ts';
+import { NodeCluster, type RunningMember } from './node-cluster.ts';
+import { get, getAll, put } from './requests.ts';
 
 let cluster: NodeCluster;
 let expectedFatals: readonly string[] = [];

@@ -2,8 +2,8 @@
  * A virtual clock for deterministic tests. Deferred work and due timers run in a fixed order, and pending promises
  * settle between them. A simulated process on this clock can be paused, as by SIGSTOP, or killed.
  */
-import type { Clock, Timer } from '../../../server/lib/clock.js';
-import { TimerQueue } from '../../../server/testing/timer-queue.js';
+import type { Clock, Timer } from '../../../server/lib/clock.ts';
+import { TimerQueue } from '../../../server/testing/timer-queue.ts';
 
 export class VirtualClock implements Clock {
   #now = 0;

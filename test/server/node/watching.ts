@@ -1,7 +1,7 @@
 /** A watch stream reader that records each watcher's output for the watch checker. */
-import type { StreamReader, WatchOutput, WatchSource, WatchSpec, WatchStream } from '../../../server/member/member.js';
-import type { Event } from '../../../server/state/model/result.js';
-import type { WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.js';
+import type { StreamReader, WatchOutput, WatchSource, WatchSpec, WatchStream } from '../../../server/member/member.ts';
+import type { Event } from '../../../server/state/model/result.ts';
+import type { WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.ts';
 
 export class Watching implements StreamReader {
   readonly stream: WatchStream;

@@ -1,9 +1,9 @@
 /** Feeds each cluster check a violation, to prove that the check can fail. */
 import { describe, expect, test } from 'vitest';
-import type { Entry, Message, Term } from '../../../server/raft/types.js';
-import { ClusterChecks } from './cluster-checks.js';
-import type { DiskImage } from './fake-disk.js';
-import { statusWith } from './statuses.js';
+import type { Entry, Message, Term } from '../../../server/raft/types.ts';
+import { ClusterChecks } from './cluster-checks.ts';
+import type { DiskImage } from './fake-disk.ts';
+import { statusWith } from './statuses.ts';
 
 const conf = { voters: [1n, 2n, 3n], learners: [] };
 

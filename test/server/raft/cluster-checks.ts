@@ -2,12 +2,12 @@
  * Cluster-wide safety checks: Raft's five safety properties, the durability that each sent message implies, and the
  * linearizability of reads. They see every member's memory and disk, and run after every step.
  */
-import { assert } from '../../../common/assert.js';
-import type { RaftStatus } from '../../../server/raft/raft.js';
-import type { ReadState } from '../../../server/raft/ready.js';
-import { quorumSize } from '../../../server/raft/quorum.js';
-import type { Entry, EntryId, LogIndex, Message, NodeId, SnapshotMeta, Term } from '../../../server/raft/types.js';
-import { type DiskImage, holdsEntry, lastIndexOf } from './fake-disk.js';
+import { assert } from '../../../common/assert.ts';
+import type { RaftStatus } from '../../../server/raft/raft.ts';
+import type { ReadState } from '../../../server/raft/ready.ts';
+import { quorumSize } from '../../../server/raft/quorum.ts';
+import type { Entry, EntryId, LogIndex, Message, NodeId, SnapshotMeta, Term } from '../../../server/raft/types.ts';
+import { type DiskImage, holdsEntry, lastIndexOf } from './fake-disk.ts';
 
 /** Returns the durable disk image of a member, even a crashed one. */
 export type Disks = (id: NodeId) => DiskImage | undefined;

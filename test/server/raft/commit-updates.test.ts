@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ScriptedCluster } from './scripted-cluster.js';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 /** Returns a cluster whose leader has committed entry 2 and has not yet notified the followers, which both have it. */
 function withDeferredCommit(): ScriptedCluster {

@@ -2,11 +2,11 @@
  * Formats messages, entries and Readys for golden tests and simulator traces. The format is stable: decimal IDs,
  * fields in a fixed order, and data shown as its length unless it is short printable text.
  */
-import { assertNever } from '../../../common/assert.js';
-import type { PeerStatus } from '../../../server/raft/progress.js';
-import type { RaftStatus } from '../../../server/raft/raft.js';
-import type { Ready } from '../../../server/raft/ready.js';
-import type { ConfState, Entry, EntryId, HardState, Message, SnapshotMeta } from '../../../server/raft/types.js';
+import { assertNever } from '../../../common/assert.ts';
+import type { PeerStatus } from '../../../server/raft/progress.ts';
+import type { RaftStatus } from '../../../server/raft/raft.ts';
+import type { Ready } from '../../../server/raft/ready.ts';
+import type { ConfState, Entry, EntryId, HardState, Message, SnapshotMeta } from '../../../server/raft/types.ts';
 
 const SHOWN_DATA_BYTES_MAX = 16;
 

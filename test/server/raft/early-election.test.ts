@@ -1,7 +1,7 @@
 /** Elections after the transport has reported the leader's exit. */
 import { describe, expect, test } from 'vitest';
-import { TEST_SETTINGS } from './raft-cluster.js';
-import { ScriptedCluster } from './scripted-cluster.js';
+import { TEST_SETTINGS } from './raft-cluster.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 const { electionTicks } = TEST_SETTINGS;
 const three = (more = '') => new ScriptedCluster(`cluster voters=(1 2 3)\nelect 1\nrun 1\n${more}`);

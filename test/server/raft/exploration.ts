@@ -3,13 +3,13 @@
  * Then the faults stop, and the cluster must converge on one leader and one log. The seed determines everything,
  * including which faults are enabled, so a failure reproduces exactly.
  */
-import { assert } from '../../../common/assert.js';
-import { type Random, seededRandom } from '../../../server/lib/random.js';
-import type { RaftConfig } from '../../../server/raft/config.js';
-import { describeMessage } from './describe.js';
-import { type ConfChange, membersOf } from '../../../server/raft/membership.js';
-import type { ConfState, InstallSnapshot, LogIndex, Message, NodeId } from '../../../server/raft/types.js';
-import { RaftCluster, TEST_SETTINGS } from './raft-cluster.js';
+import { assert } from '../../../common/assert.ts';
+import { type Random, seededRandom } from '../../../server/lib/random.ts';
+import type { RaftConfig } from '../../../server/raft/config.ts';
+import { describeMessage } from './describe.ts';
+import { type ConfChange, membersOf } from '../../../server/raft/membership.ts';
+import type { ConfState, InstallSnapshot, LogIndex, Message, NodeId } from '../../../server/raft/types.ts';
+import { RaftCluster, TEST_SETTINGS } from './raft-cluster.ts';
 
 const STEPS = 1500;
 const NETWORK_MAX = 120;

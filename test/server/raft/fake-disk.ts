@@ -2,8 +2,8 @@
  * A simulated disk that tracks what was written and what would survive a crash. Writes take effect in order. A synced
  * write makes all earlier writes durable. An unsynced write may be lost, along with all later writes.
  */
-import { assert } from '../../../common/assert.js';
-import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta } from '../../../server/raft/types.js';
+import { assert } from '../../../common/assert.ts';
+import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta } from '../../../server/raft/types.ts';
 
 export interface DiskImage {
   readonly hardState: HardState;

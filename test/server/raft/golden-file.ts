@@ -61,8 +61,10 @@ export class Command {
   readonly #words: string[] = [];
   readonly #values = new Map<string, string>();
   readonly #used = new Set<string>();
+  readonly text: string;
 
-  constructor(readonly text: string) {
+  constructor(text: string) {
+    this.text = text;
     for (const [token, key, value] of text.matchAll(/([A-Za-z]+)=(\([^)]*\)|\S+)|\S+/g)) {
       if (key === undefined || value === undefined) this.#words.push(token);
       else this.#values.set(key, value);

@@ -4,8 +4,8 @@
  */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { type GoldenBlock, parseGoldenFile, renderGoldenFile } from './golden-file.js';
-import { ScriptRunner } from './script-runner.js';
+import { type GoldenBlock, parseGoldenFile, renderGoldenFile } from './golden-file.ts';
+import { ScriptRunner } from './script-runner.ts';
 
 const FOLDER = new URL('../../testdata/raft/', import.meta.url);
 const isRewriting = process.env['QUORATE_REWRITE'] === '1';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { settle } from './raft-cluster.js';
-import { ScriptedCluster } from './scripted-cluster.js';
+import { settle } from './raft-cluster.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 test('Raft.ready() returns nothing whenever hasReady is false', () => {
   const { cluster } = new ScriptedCluster('cluster voters=(1 2 3) learners=(4)');

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { checkState, checkStep } from '../../../server/raft/invariants.js';
-import type { PeerStatus } from '../../../server/raft/progress.js';
-import type { RaftStatus } from '../../../server/raft/raft.js';
-import { ScriptedCluster } from './scripted-cluster.js';
-import { statusWith } from './statuses.js';
+import { checkState, checkStep } from '../../../server/raft/invariants.ts';
+import type { PeerStatus } from '../../../server/raft/progress.ts';
+import type { RaftStatus } from '../../../server/raft/raft.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
+import { statusWith } from './statuses.ts';
 
 function peer(id: bigint, match: number): PeerStatus {
   return { id, mode: 'replicate', match, next: match + 1, recentActive: true, wasActive: true, answers: 0 };

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { InvariantError } from '../../../common/assert.js';
-import { ENTRY_OVERHEAD_BYTES, RaftLog } from '../../../server/raft/log.js';
-import type { Entry } from '../../../server/raft/types.js';
+import { InvariantError } from '../../../common/assert.ts';
+import { ENTRY_OVERHEAD_BYTES, RaftLog } from '../../../server/raft/log.ts';
+import type { Entry } from '../../../server/raft/types.ts';
 
 function entry(term: number, index: number, bytes = 0): Entry {
   return { kind: 'normal', term, index, data: new Uint8Array(bytes) };

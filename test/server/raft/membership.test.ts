@@ -6,8 +6,8 @@ import {
   isLearner,
   isVoter,
   membersOf,
-} from '../../../server/raft/membership.js';
-import type { ConfState, Entry } from '../../../server/raft/types.js';
+} from '../../../server/raft/membership.ts';
+import type { ConfState, Entry } from '../../../server/raft/types.ts';
 
 const conf: ConfState = { voters: [1n, 20n, 300n], learners: [4n] };
 

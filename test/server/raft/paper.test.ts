@@ -3,12 +3,12 @@
  * section. thesis.test.ts has those that only the thesis makes.
  */
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import { RAFT_DEFAULTS } from '../../../server/raft/config.js';
-import { Raft } from '../../../server/raft/raft.js';
-import type { Message } from '../../../server/raft/types.js';
-import { RaftCluster, settle } from './raft-cluster.js';
-import { ScriptedCluster } from './scripted-cluster.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { RAFT_DEFAULTS } from '../../../server/raft/config.ts';
+import { Raft } from '../../../server/raft/raft.ts';
+import type { Message } from '../../../server/raft/types.ts';
+import { RaftCluster, settle } from './raft-cluster.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 const THREE = 'cluster voters=(1 2 3)';
 

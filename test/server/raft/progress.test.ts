@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { InvariantError } from '../../../common/assert.js';
-import { Progress } from '../../../server/raft/progress.js';
+import { InvariantError } from '../../../common/assert.ts';
+import { Progress } from '../../../server/raft/progress.ts';
 
 const LIMITS = { messagesMax: 2, bytesMax: 100 };
 

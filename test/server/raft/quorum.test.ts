@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { isQuorum, quorumIndex, quorumSize, voteResult } from '../../../server/raft/quorum.js';
-import type { NodeId } from '../../../server/raft/types.js';
+import { isQuorum, quorumIndex, quorumSize, voteResult } from '../../../server/raft/quorum.ts';
+import type { NodeId } from '../../../server/raft/types.ts';
 
 const MEMBERS_MAX = 7;
 const MATCH_MAX = 5;

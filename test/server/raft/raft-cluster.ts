@@ -3,17 +3,17 @@
  * when each message is delivered, dropped or duplicated. The checks of invariants.ts and cluster-checks.ts run after
  * every step of a member.
  */
-import { assert } from '../../../common/assert.js';
-import type { Random } from '../../../server/lib/random.js';
-import type { RaftConfig } from '../../../server/raft/config.js';
-import { describeMessage, describeReady } from './describe.js';
-import { checkState, checkStep } from '../../../server/raft/invariants.js';
-import type { ConfChange } from '../../../server/raft/membership.js';
-import { type ProposeResult, Raft, type RaftStatus } from '../../../server/raft/raft.js';
-import type { Ready } from '../../../server/raft/ready.js';
-import type { Entry, LogIndex, Message, NodeId, SnapshotMeta } from '../../../server/raft/types.js';
-import { ClusterChecks } from './cluster-checks.js';
-import { type DiskImage, FakeDisk } from './fake-disk.js';
+import { assert } from '../../../common/assert.ts';
+import type { Random } from '../../../server/lib/random.ts';
+import type { RaftConfig } from '../../../server/raft/config.ts';
+import { describeMessage, describeReady } from './describe.ts';
+import { checkState, checkStep } from '../../../server/raft/invariants.ts';
+import type { ConfChange } from '../../../server/raft/membership.ts';
+import { type ProposeResult, Raft, type RaftStatus } from '../../../server/raft/raft.ts';
+import type { Ready } from '../../../server/raft/ready.ts';
+import type { Entry, LogIndex, Message, NodeId, SnapshotMeta } from '../../../server/raft/types.ts';
+import { ClusterChecks } from './cluster-checks.ts';
+import { type DiskImage, FakeDisk } from './fake-disk.ts';
 
 /** Small limits, so that a test reaches them with few entries. */
 export const TEST_SETTINGS: Omit<RaftConfig, 'id' | 'boot'> = {

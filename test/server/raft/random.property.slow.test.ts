@@ -3,8 +3,8 @@
  * prints its seed and the end of its trace.
  */
 import { describe, expect, test } from 'vitest';
-import { type ExplorationResult, explore } from './exploration.js';
-import { firstSeed, runs } from '../../harness/seed.js';
+import { type ExplorationResult, explore } from './exploration.ts';
+import { firstSeed, runs } from '../../harness/seed.ts';
 
 const SEEDS = runs({ always: 150, nightly: 8_000 });
 const FIRST_SEED = firstSeed();

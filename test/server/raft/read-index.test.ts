@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import { RAFT_DEFAULTS } from '../../../server/raft/config.js';
-import { Raft } from '../../../server/raft/raft.js';
-import { ReadRounds, readToken } from '../../../server/raft/read-index.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { RAFT_DEFAULTS } from '../../../server/raft/config.ts';
+import { Raft } from '../../../server/raft/raft.ts';
+import { ReadRounds, readToken } from '../../../server/raft/read-index.ts';
 
 const VOTERS = [1n, 2n, 3n, 4n, 5n];
 const SELF = 1n;

@@ -2,15 +2,15 @@
  * Runs the commands of golden files on a cluster. After each command, the affected members process their Readys.
  * Messages stay in flight until a command delivers them. Disk writes complete at once unless a command holds them.
  */
-import { InvariantError } from '../../../common/assert.js';
-import { RAFT_DEFAULTS } from '../../../server/raft/config.js';
-import { describeMessage, describePeer, describeStatus } from './describe.js';
-import type { ConfChange } from '../../../server/raft/membership.js';
-import type { ProposeResult } from '../../../server/raft/raft.js';
-import type { ConfState, Entry, Message, NodeId } from '../../../server/raft/types.js';
-import type { DiskImage } from './fake-disk.js';
-import { RaftCluster, settle } from './raft-cluster.js';
-import { Command, toNumber } from './golden-file.js';
+import { InvariantError } from '../../../common/assert.ts';
+import { RAFT_DEFAULTS } from '../../../server/raft/config.ts';
+import { describeMessage, describePeer, describeStatus } from './describe.ts';
+import type { ConfChange } from '../../../server/raft/membership.ts';
+import type { ProposeResult } from '../../../server/raft/raft.ts';
+import type { ConfState, Entry, Message, NodeId } from '../../../server/raft/types.ts';
+import type { DiskImage } from './fake-disk.ts';
+import { RaftCluster, settle } from './raft-cluster.ts';
+import { Command, toNumber } from './golden-file.ts';
 
 /** More messages than any script needs to stabilize. */
 const STABILIZE_MESSAGES_MAX = 2000;

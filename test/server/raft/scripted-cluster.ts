@@ -1,8 +1,8 @@
 /** A cluster set up with the commands of the golden files, for tests that make their own assertions on it. */
-import type { RaftStatus } from '../../../server/raft/raft.js';
-import type { Message, NodeId } from '../../../server/raft/types.js';
-import type { RaftCluster } from './raft-cluster.js';
-import { ScriptRunner } from './script-runner.js';
+import type { RaftStatus } from '../../../server/raft/raft.ts';
+import type { Message, NodeId } from '../../../server/raft/types.ts';
+import type { RaftCluster } from './raft-cluster.ts';
+import { ScriptRunner } from './script-runner.ts';
 
 export class ScriptedCluster {
   readonly #runner = new ScriptRunner();

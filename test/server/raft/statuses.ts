@@ -1,5 +1,5 @@
 /** Returns the status of a follower with an empty log, with the given fields overridden. */
-import type { RaftStatus } from '../../../server/raft/raft.js';
+import type { RaftStatus } from '../../../server/raft/raft.ts';
 
 export function statusWith(now: Partial<RaftStatus>): RaftStatus {
   return {

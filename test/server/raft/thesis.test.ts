@@ -3,10 +3,10 @@
  * by section.
  */
 import { describe, expect, test } from 'vitest';
-import { type ConfChange, changeConf } from '../../../server/raft/membership.js';
-import { isQuorum } from '../../../server/raft/quorum.js';
-import type { ConfState, NodeId } from '../../../server/raft/types.js';
-import { ScriptedCluster } from './scripted-cluster.js';
+import { type ConfChange, changeConf } from '../../../server/raft/membership.ts';
+import { isQuorum } from '../../../server/raft/quorum.ts';
+import type { ConfState, NodeId } from '../../../server/raft/types.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
 
 const THREE = 'cluster voters=(1 2 3)';
 

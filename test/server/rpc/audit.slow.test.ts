@@ -1,12 +1,12 @@
 /** The user and target that the audit log records. */
-import { AuthDefinition, AuthUserChangePasswordRequest } from '@quorate/proto/etcd/auth.js';
+import { AuthDefinition, AuthUserChangePasswordRequest } from '../../../proto/gen/etcd/auth.ts';
 import { expect, it } from 'vitest';
-import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { auditTargetOf } from '../../../server/rpc/call/audit-target.js';
-import { TestServer } from './test-server.js';
-import { header } from './fake-member.js';
-import { openAuth } from './open-auth.js';
+import { type LogFields, silentLogger } from '../../../server/lib/logger.ts';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
+import { auditTargetOf } from '../../../server/rpc/call/audit-target.ts';
+import { TestServer } from './test-server.ts';
+import { header } from './fake-member.ts';
+import { openAuth } from './open-auth.ts';
 
 const LOGIN = 7;
 

@@ -1,11 +1,11 @@
 /** Maintenance.Snapshot from a client's side. test/compatibility/conformance/backup.long.test.ts checks the file with etcd. */
 import { connect } from 'node:http2';
 import { Metadata } from '@grpc/grpc-js';
-import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
+import { SnapshotResponse } from '../../../proto/gen/etcd/maintenance.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Clock, systemClock } from '../../../server/lib/clock.js';
-import { TestServer } from './test-server.js';
-import { header } from './fake-member.js';
+import { type Clock, systemClock } from '../../../server/lib/clock.ts';
+import { TestServer } from './test-server.ts';
+import { header } from './fake-member.ts';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const file = Buffer.from(Array.from({ length: 200_000 }, (_, place) => place % 251));

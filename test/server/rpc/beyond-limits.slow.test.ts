@@ -2,17 +2,17 @@
 import { once } from 'node:events';
 import { connect, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
 import { status } from '@grpc/grpc-js';
-import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
+import { KVDefinition, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseKeepAliveRequest } from '../../../proto/gen/etcd/lease.ts';
 import {
   GrantForceRequest,
   GrantProclaimRequest,
   GrantReleaseRequest,
-} from '@quorate/proto/quorate/v1/coordination.js';
+} from '../../../proto/gen/quorate/v1/coordination.ts';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import { encodeMessage } from '../../../server/rpc/framing/codec.js';
-import { writeFramed } from '../../../server/rpc/framing/message-frame.js';
-import { serveMember } from './served-member.js';
+import { encodeMessage } from '../../../server/rpc/framing/codec.ts';
+import { writeFramed } from '../../../server/rpc/framing/message-frame.ts';
+import { serveMember } from './served-member.ts';
 
 const member = await serveMember({}, afterAll);
 const session = connect(`http://127.0.0.1:${member.port}`);

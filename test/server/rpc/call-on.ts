@@ -1,7 +1,7 @@
 /** Helpers for typed gRPC calls on a client connection. */
 import { type Client, Metadata } from '@grpc/grpc-js';
-import { decodeMessage, encodeMessage } from '../../../server/rpc/framing/codec.js';
-import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
+import { decodeMessage, encodeMessage } from '../../../server/rpc/framing/codec.ts';
+import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.ts';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 

@@ -5,21 +5,21 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { type FileDescriptorProto, FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { KVDefinition, PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { ClusterDefinition } from '../../../proto/gen/etcd/cluster.ts';
+import { KVDefinition, PutRequest, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmType,
   MaintenanceDefinition,
-} from '@quorate/proto/etcd/maintenance.js';
+} from '../../../proto/gen/etcd/maintenance.ts';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { endpointUrl } from '../../../server/lib/endpoint-url.js';
-import { TestClock } from '../../../server/testing/test-clock.js';
-import { servedServices } from '../../../server/rpc/client-services.js';
-import { ListenError } from '../../../server/rpc/listener/bind-all.js';
-import { etcdApiVersion } from '../../../server/member/etcd-version.js';
-import { TestServer, refusalOf } from './test-server.js';
-import { header } from './fake-member.js';
+import { endpointUrl } from '../../../server/lib/endpoint-url.ts';
+import { TestClock } from '../../../server/testing/test-clock.ts';
+import { servedServices } from '../../../server/rpc/client-services.ts';
+import { ListenError } from '../../../server/rpc/listener/bind-all.ts';
+import { etcdApiVersion } from '../../../server/member/etcd-version.ts';
+import { TestServer, refusalOf } from './test-server.ts';
+import { header } from './fake-member.ts';
 
 const { put, range, compact } = KVDefinition.methods;
 const { alarm, status, hash, hashKV } = MaintenanceDefinition.methods;

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { type ServedMember, serveMember } from './served-member.js';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { type ServedMember, serveMember } from './served-member.ts';
 
 const WAIT_MS = 10_000;
 const GRPC = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };

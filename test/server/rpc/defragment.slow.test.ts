@@ -1,8 +1,8 @@
 /** The response and the log output of Maintenance.Defragment. */
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { MaintenanceDefinition } from '../../../proto/gen/etcd/maintenance.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { callOn } from './call-on.js';
-import { TestServer } from './test-server.js';
+import { callOn } from './call-on.ts';
+import { TestServer } from './test-server.ts';
 
 let fixture: TestServer;
 const lines: string[] = [];

@@ -1,17 +1,17 @@
 /** Sets each integer field of each unary request to its extreme values. No call may fail with an internal error. */
 import { status } from '@grpc/grpc-js';
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
+import { KVDefinition } from '../../../proto/gen/etcd/kv.ts';
+import { ElectionDefinition } from '../../../proto/gen/etcd/election.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
+import { MaintenanceDefinition } from '../../../proto/gen/etcd/maintenance.ts';
+import { CoordinationDefinition } from '../../../proto/gen/quorate/v1/coordination.ts';
+import { DiagnosisDefinition } from '../../../proto/gen/quorate/v1/diagnosis.ts';
+import { KeyspaceDefinition } from '../../../proto/gen/quorate/v1/keyspace.ts';
 import { afterAll, expect, it } from 'vitest';
-import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
-import { callOn } from './call-on.js';
-import { serveMember } from './served-member.js';
+import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.ts';
+import { callOn } from './call-on.ts';
+import { serveMember } from './served-member.ts';
 
 type Fields = Record<string, unknown>;
 type Method = UnaryMethod<Fields, unknown> & { readonly requestType: { fromPartial(fields: Fields): Fields } };

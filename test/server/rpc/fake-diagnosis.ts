@@ -1,5 +1,5 @@
 /** A Diagnosis that throws when used, for tests that do not need one. */
-import type { Diagnosis } from '../../../server/member/diagnosis/diagnosis.js';
+import type { Diagnosis } from '../../../server/member/diagnosis/diagnosis.ts';
 
 const unexpected = (): never => {
   throw new Error('this test does not expect a diagnosis call');

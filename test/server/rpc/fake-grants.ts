@@ -1,5 +1,5 @@
 /** A GrantMember that throws when used. Grants are tested with real members. */
-import type { GrantMember } from '../../../server/member/grant-member.js';
+import type { GrantMember } from '../../../server/member/grant-member.ts';
 
 const unexpected = (): never => {
   throw new Error('this test does not expect a grant call');

@@ -5,9 +5,9 @@ import type {
   LeaseListReply,
   LeaseMember,
   LeaseTimeToLiveReply,
-} from '../../../server/member/lease-member.js';
-import type { BoundLeases } from '../../../server/member/bound-leases.js';
-import { header } from './fake-member.js';
+} from '../../../server/member/lease-member.ts';
+import type { BoundLeases } from '../../../server/member/bound-leases.ts';
+import { header } from './fake-member.ts';
 
 export class FakeLeases implements LeaseMember {
   readonly calls: (readonly [method: string, request: unknown])[] = [];

@@ -1,5 +1,5 @@
 /** A Member that returns the results that a test sets, and records its calls. */
-import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
 import type {
   Admin,
   DeleteRangeReply,
@@ -13,9 +13,9 @@ import type {
   RequestOptions,
   ServingState,
   TxnReply,
-} from '../../../server/member/member.js';
-import type { Alarm } from '../../../server/state/model/command.js';
-import type { MemberInfo } from '../../../server/state/model/result.js';
+} from '../../../server/member/member.ts';
+import type { Alarm } from '../../../server/state/model/command.ts';
+import type { MemberInfo } from '../../../server/state/model/result.ts';
 
 export interface RecordedCall {
   readonly method: string;

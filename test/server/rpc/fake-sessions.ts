@@ -1,16 +1,16 @@
 /** A SessionMember that records its calls and lets a test complete them one by one. */
-import { QuorateError } from '../../../server/lib/quorate-error.js';
-import type { Consistency, RangeReply, RequestOptions } from '../../../server/member/member.js';
+import { QuorateError } from '../../../server/lib/quorate-error.ts';
+import type { Consistency, RangeReply, RequestOptions } from '../../../server/member/member.ts';
 import type {
   ClockReading,
   Leadership,
   SessionMember,
   WriteReply,
   SessionWriteRequest,
-} from '../../../server/member/session-member.js';
-import type { LeaseGrantCommand, RangeQuery } from '../../../server/state/model/command.js';
-import type { SessionInfo } from '../../../server/state/model/result.js';
-import { header } from './fake-member.js';
+} from '../../../server/member/session-member.ts';
+import type { LeaseGrantCommand, RangeQuery } from '../../../server/state/model/command.ts';
+import type { SessionInfo } from '../../../server/state/model/result.ts';
+import { header } from './fake-member.ts';
 
 export const LEADERSHIP: Leadership = {
   leader: 2n,

@@ -1,17 +1,17 @@
 /** A learner serves only its status and serializable reads, as in etcd. */
 import { Metadata } from '@grpc/grpc-js';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
-import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { ClusterDefinition } from '../../../proto/gen/etcd/cluster.ts';
+import { ElectionDefinition } from '../../../proto/gen/etcd/election.ts';
+import { KVDefinition, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
+import { MaintenanceDefinition } from '../../../proto/gen/etcd/maintenance.ts';
+import { WatchDefinition } from '../../../proto/gen/etcd/watch.ts';
 import { afterAll, describe, expect, it } from 'vitest';
-import { callOn, OpenStream } from './call-on.js';
-import { refusalOf } from './test-server.js';
-import { serveMember } from './served-member.js';
+import { callOn, OpenStream } from './call-on.ts';
+import { refusalOf } from './test-server.ts';
+import { serveMember } from './served-member.ts';
 
 const member = await serveMember({ voters: 3, isLearner: true }, afterAll);
 const client = member.connect();

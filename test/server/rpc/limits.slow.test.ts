@@ -2,12 +2,12 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
-import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { KVDefinition, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
 import { afterEach, expect, it } from 'vitest';
-import { type Clock, systemClock } from '../../../server/lib/clock.js';
-import { arrivalMs } from '../../../server/rpc/listener/accept.js';
-import { unusedGraceMs, unusedMs } from '../../../server/rpc/grpc/connections.js';
-import { TestServer } from './test-server.js';
+import { type Clock, systemClock } from '../../../server/lib/clock.ts';
+import { arrivalMs } from '../../../server/rpc/listener/accept.ts';
+import { unusedGraceMs, unusedMs } from '../../../server/rpc/grpc/connections.ts';
+import { TestServer } from './test-server.ts';
 
 const HEADERS = { ':method': 'POST', ':path': '/etcdserverpb.KV/Range', 'content-type': 'application/grpc' };
 const rangeOfK = RangeRequest.fromPartial({ key: Buffer.from('k') });

@@ -1,8 +1,8 @@
 /** An AuthMember for a cluster with authentication disabled: every call is allowed. */
-import { CallStats } from '../../../server/stats/call-stats.js';
-import type { AuthMember, Credentials } from '../../../server/member/auth/auth-member.js';
-import { MEMBER, NOBODY } from '../../../server/state/model/caller.js';
-import { accessRuleOf } from '../../../server/rpc/access-rules.js';
+import { CallStats } from '../../../server/stats/call-stats.ts';
+import type { AuthMember, Credentials } from '../../../server/member/auth/auth-member.ts';
+import { MEMBER, NOBODY } from '../../../server/state/model/caller.ts';
+import { accessRuleOf } from '../../../server/rpc/access-rules.ts';
 
 const refuse = (): Promise<never> => Promise.reject(new Error('no users here'));
 

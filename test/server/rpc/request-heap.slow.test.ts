@@ -1,14 +1,14 @@
 /** A member with a tiny heap budget refuses the requests that would exceed it, and releases what each has reserved. */
 import { connect } from 'node:http2';
-import { RangeRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
-import { GrantAcquireRequest, GrantAwaitRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import { RangeRequest, TxnRequest } from '../../../proto/gen/etcd/kv.ts';
+import { GrantAcquireRequest, GrantAwaitRequest } from '../../../proto/gen/quorate/v1/coordination.ts';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { RequestMemory } from '../../../server/lib/request-memory.js';
-import { meteredTransport } from '../../../server/http/console/metered-transport.js';
-import { putCommand } from '../../../server/member/concurrency/key-queue.js';
-import { type ServedMember, serveMember } from './served-member.js';
-import { MemoryClient, openFrame, putting, reading, request, requestsFrame } from './session-client.js';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { RequestMemory } from '../../../server/lib/request-memory.ts';
+import { meteredTransport } from '../../../server/http/console/metered-transport.ts';
+import { putCommand } from '../../../server/member/concurrency/key-queue.ts';
+import { type ServedMember, serveMember } from './served-member.ts';
+import { MemoryClient, openFrame, putting, reading, request, requestsFrame } from './session-client.ts';
 
 /** Large requests may reserve about 1.8 MB of this heap together. */
 const HEAP_BYTES = 4 * 1024 * 1024;

@@ -1,4 +1,4 @@
-import type { GrpcServerKind } from '../../../server/rpc/grpc/connections.js';
+import type { GrpcServerKind } from '../../../server/rpc/grpc/connections.ts';
 
 /**
  * The gRPC server that these tests start. Set QUORATE_GRPC_SERVER=grpc-js to run them against that library; the few

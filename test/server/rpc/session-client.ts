@@ -1,6 +1,6 @@
 /** Frame-level session clients for tests: one over gRPC, and one in memory whose backpressure the test controls. */
 import { type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { RangeRequest, PutRequest } from '@quorate/proto/etcd/kv.js';
+import { RangeRequest, PutRequest } from '../../../proto/gen/etcd/kv.ts';
 import {
   ClientFrame,
   type Failure,
@@ -13,9 +13,9 @@ import {
   type Request,
   ServerFrame,
   type Welcome,
-} from '@quorate/proto/quorate/v1/session.js';
-import { encodeMessage } from '../../../server/rpc/framing/codec.js';
-import type { SessionExchange, SessionSource } from '../../../server/rpc/session/session-port.js';
+} from '../../../proto/gen/quorate/v1/session.ts';
+import { encodeMessage } from '../../../server/rpc/framing/codec.ts';
+import type { SessionExchange, SessionSource } from '../../../server/rpc/session/session-port.ts';
 
 export type Asked = NonNullable<Request['request']>;
 

@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:http2';
 import type { Readable } from 'node:stream';
-import { WatchRequest } from '@quorate/proto/etcd/watch.js';
+import { WatchRequest } from '../../../proto/gen/etcd/watch.ts';
 import { it } from 'vitest';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { writeFramed } from '../../../server/rpc/framing/message-frame.js';
-import { serveMember } from './served-member.js';
-import { del, put } from '../node/requests.js';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import { writeFramed } from '../../../server/rpc/framing/message-frame.ts';
+import { serveMember } from './served-member.ts';
+import { del, put } from '../node/requests.ts';
 
 /** The values exceed a pool of large responses, and the buffers of a TCP connection. */
 const [KEYS, VALUE_BYTES, HEAP_BYTES] = [20, 1_000_000, 128 * 1024 * 1024];

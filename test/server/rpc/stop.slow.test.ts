@@ -3,17 +3,17 @@
  * shutdown does not wait for them.
  */
 import type { Client } from '@grpc/grpc-js';
-import { ElectionDefinition, LeaderRequest } from '@quorate/proto/etcd/election.js';
-import { LeaseDefinition, LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { WatchRequest } from '@quorate/proto/etcd/watch.js';
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { ElectionDefinition, LeaderRequest } from '../../../proto/gen/etcd/election.ts';
+import { LeaseDefinition, LeaseKeepAliveRequest } from '../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../proto/gen/etcd/lock.ts';
+import { WatchRequest } from '../../../proto/gen/etcd/watch.ts';
+import { CoordinationDefinition } from '../../../proto/gen/quorate/v1/coordination.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { encodeMessage } from '../../../server/rpc/framing/codec.js';
-import { keyQuery } from '../../../server/state/key-query.js';
-import { callOn, OpenStream } from './call-on.js';
-import { refusalOf } from './test-server.js';
-import { serveMember, type ServedMember } from './served-member.js';
+import { encodeMessage } from '../../../server/rpc/framing/codec.ts';
+import { keyQuery } from '../../../server/state/key-query.ts';
+import { callOn, OpenStream } from './call-on.ts';
+import { refusalOf } from './test-server.ts';
+import { serveMember, type ServedMember } from './served-member.ts';
 
 /** A shutdown that waits for this grace period exceeds the test timeout. */
 const graceMs = 3_600_000;

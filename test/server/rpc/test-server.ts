@@ -1,21 +1,21 @@
 /** Starts the client port over a FakeMember on a free port, with one gRPC client connected to it. */
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { systemClock } from '../../../server/lib/clock.js';
-import { endpointUrl } from '../../../server/lib/endpoint-url.js';
-import { silentLogger, type Logger } from '../../../server/lib/logger.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import type { WatchSource } from '../../../server/member/member.js';
-import { type ClientServer, type ClientServerOptions, startClientServer } from '../../../server/rpc/client-server.js';
-import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
-import { decodeMessage, encodeMessage } from '../../../server/rpc/framing/codec.js';
-import { WatchHub } from '../../../server/watch/watch-hub.js';
-import { FakeLeases } from './fake-leases.js';
-import { FakeMember, header } from './fake-member.js';
-import { NO_DIAGNOSIS } from './fake-diagnosis.js';
-import { NO_GRANTS } from './fake-grants.js';
-import { FakeSessions } from './fake-sessions.js';
-import { openAuth } from './open-auth.js';
-import { grpcServer } from './server-under-test.js';
+import { systemClock } from '../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../server/lib/endpoint-url.ts';
+import { silentLogger, type Logger } from '../../../server/lib/logger.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import type { WatchSource } from '../../../server/member/member.ts';
+import { type ClientServer, type ClientServerOptions, startClientServer } from '../../../server/rpc/client-server.ts';
+import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.ts';
+import { decodeMessage, encodeMessage } from '../../../server/rpc/framing/codec.ts';
+import { WatchHub } from '../../../server/watch/watch-hub.ts';
+import { FakeLeases } from './fake-leases.ts';
+import { FakeMember, header } from './fake-member.ts';
+import { NO_DIAGNOSIS } from './fake-diagnosis.ts';
+import { NO_GRANTS } from './fake-grants.ts';
+import { FakeSessions } from './fake-sessions.ts';
+import { openAuth } from './open-auth.ts';
+import { grpcServer } from './server-under-test.ts';
 
 export interface CallOptions {
   readonly metadata?: Readonly<Record<string, string>>;
@@ -47,12 +47,17 @@ function watchesOf(member: FakeMember): WatchSource {
 const passBytes = (bytes: Buffer): Buffer => bytes;
 
 export class TestServer {
-  private constructor(
-    readonly member: FakeMember,
-    readonly leases: FakeLeases,
-    readonly server: ClientServer,
-    readonly client: Client,
-  ) {}
+  readonly member: FakeMember;
+  readonly leases: FakeLeases;
+  readonly server: ClientServer;
+  readonly client: Client;
+
+  private constructor(member: FakeMember, leases: FakeLeases, server: ClientServer, client: Client) {
+    this.member = member;
+    this.leases = leases;
+    this.server = server;
+    this.client = client;
+  }
 
   static async open(options: Partial<ClientServerOptions> = {}, logger: Logger = silentLogger): Promise<TestServer> {
     const member = new FakeMember();

@@ -1,12 +1,12 @@
 /** The trace context of a call appears in the member's log, on every transport. */
-import { AuthDefinition, AuthRoleAddRequest } from '@quorate/proto/etcd/auth.js';
-import { RangeRequest, KVDefinition } from '@quorate/proto/etcd/kv.js';
+import { AuthDefinition, AuthRoleAddRequest } from '../../../proto/gen/etcd/auth.ts';
+import { RangeRequest, KVDefinition } from '../../../proto/gen/etcd/kv.ts';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
-import { traceFields } from '../../../server/lib/trace-context.js';
-import { CallStats } from '../../../server/stats/call-stats.js';
-import { TestServer } from './test-server.js';
-import { GrpcClient, putting, reading, request } from './session-client.js';
+import { type LogFields, silentLogger } from '../../../server/lib/logger.ts';
+import { traceFields } from '../../../server/lib/trace-context.ts';
+import { CallStats } from '../../../server/stats/call-stats.ts';
+import { TestServer } from './test-server.ts';
+import { GrpcClient, putting, reading, request } from './session-client.ts';
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const SPAN = 'b7ad6b7169203331';

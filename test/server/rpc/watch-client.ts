@@ -1,7 +1,7 @@
 /** A Watch stream client that records its responses and final status. */
 import { type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { Event_DeleteCause as DeleteCause } from '@quorate/proto/etcd/mvcc.js';
-import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { Event_DeleteCause as DeleteCause } from '../../../proto/gen/etcd/mvcc.ts';
+import { WatchCreateRequest, WatchRequest, WatchResponse } from '../../../proto/gen/etcd/watch.ts';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 

@@ -4,15 +4,15 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { JwtOptions } from '../../../server/config/auth-token.js';
-import { createConfig } from '../../../server/config/config.js';
-import { Tokens } from '../../../server/member/auth/tokens.js';
-import { jwtTokens } from '../../../server/secrets/jwt-tokens.js';
-import { nodeSecrets } from '../../../server/secrets/node-secrets.js';
-import { startServer } from '../../../server/server.js';
-import { AuthTable } from '../../../server/state/auth/auth-table.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
-import { ANY_PORTS } from '../../harness/ports.js';
+import type { JwtOptions } from '../../../server/config/auth-token.ts';
+import { createConfig } from '../../../server/config/config.ts';
+import { Tokens } from '../../../server/member/auth/tokens.ts';
+import { jwtTokens } from '../../../server/secrets/jwt-tokens.ts';
+import { nodeSecrets } from '../../../server/secrets/node-secrets.ts';
+import { startServer } from '../../../server/server.ts';
+import { AuthTable } from '../../../server/state/auth/auth-table.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.ts';
+import { ANY_PORTS } from '../../harness/ports.ts';
 
 describe('password hashing', () => {
   it('salts each hash, and matches only the original password', async () => {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.js';
-import { batchLengths, canShareEntry } from '../../../server/node/codec/entry-batch.js';
-import { levelOf } from '../../../server/state/command-level.js';
-import type { AddOp, AppendOp, Command, Compare, CompareResult } from '../../../server/state/model/command.js';
-import { prefixKeyRange } from '../../../server/state/model/key-range.js';
-import { del, grant, put, range, sessionOpen, txn } from './commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.ts';
+import { batchLengths, canShareEntry } from '../../../server/node/codec/entry-batch.ts';
+import { levelOf } from '../../../server/state/command-level.ts';
+import type { AddOp, AppendOp, Command, Compare, CompareResult } from '../../../server/state/model/command.ts';
+import { prefixKeyRange } from '../../../server/state/model/key-range.ts';
+import { del, grant, put, range, sessionOpen, txn } from './commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 

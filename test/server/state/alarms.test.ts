@@ -1,13 +1,13 @@
 /** Tests which requests an alarm blocks, who may clear it, and that it survives a restart. */
 import { describe, expect, it } from 'vitest';
-import { ALARMS_MAX } from '../../../server/state/alarms.js';
-import { MEMBER } from '../../../server/state/model/caller.js';
-import type { Alarm, ChangeAlarmCommand, Command } from '../../../server/state/model/command.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { codeOfApplied } from '../../harness/error-codes.js';
-import { compact, del, expire, grant, put, range, revoke, sessionOpen, txn, VOID } from './commands.js';
-import { acquire } from './grant-commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import { ALARMS_MAX } from '../../../server/state/alarms.ts';
+import { MEMBER } from '../../../server/state/model/caller.ts';
+import type { Alarm, ChangeAlarmCommand, Command } from '../../../server/state/model/command.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { codeOfApplied } from '../../harness/error-codes.ts';
+import { compact, del, expire, grant, put, range, revoke, sessionOpen, txn, VOID } from './commands.ts';
+import { acquire } from './grant-commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 const FULL: Alarm = { member: 1n, type: 'noSpace', isOwn: true };
 const CORRUPT: Alarm = { member: 2n, type: 'corrupt', isOwn: false };

@@ -7,9 +7,9 @@ import {
   checkTxn,
   TXN_DEPTH_MAX,
   TXN_OPS_MAX,
-} from '../../../server/state/check-request.js';
-import type { Compare, TxnCommand, TxnOp } from '../../../server/state/model/command.js';
-import { compact, del, put, range, unknownCommand, txn } from './commands.js';
+} from '../../../server/state/check-request.ts';
+import type { Compare, TxnCommand, TxnOp } from '../../../server/state/model/command.ts';
+import { compact, del, put, range, unknownCommand, txn } from './commands.ts';
 
 const compare: Compare = { key: 'a', rangeEnd: '', result: 'equal', target: 'version', operand: 0 };
 const times = <T>(count: number, draw: (index: number) => T): T[] => Array.from({ length: count }, (_, at) => draw(at));

@@ -15,9 +15,9 @@ import type {
   TxnCommand,
   TxnOp,
   VoidCommand,
-} from '../../../server/state/model/command.js';
-import { keyQuery } from '../../../server/state/key-query.js';
-import type { KeyValue } from '../../../server/state/model/result.js';
+} from '../../../server/state/model/command.ts';
+import { keyQuery } from '../../../server/state/key-query.ts';
+import type { KeyValue } from '../../../server/state/model/result.ts';
 
 export function put(key: string, value = '', rest: Partial<PutCommand> = {}): PutCommand {
   return { kind: 'put', key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false, ...rest };

@@ -3,9 +3,9 @@
  * E(qual), N(otEqual), G(reater) and L(ess).
  */
 import { describe, expect, it } from 'vitest';
-import type { Compare, CompareResult } from '../../../server/state/model/command.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { del, put, txn } from './commands.js';
+import type { Compare, CompareResult } from '../../../server/state/model/command.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { del, put, txn } from './commands.ts';
 
 const RESULTS: readonly (readonly [string, CompareResult])[] = [
   ['E', 'equal'],

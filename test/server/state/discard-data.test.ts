@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { StateMachine } from '../../../server/state/state-machine.js';
+import { StateMachine } from '../../../server/state/state-machine.ts';
 
 it('a state machine keeps its feature level while a snapshot replaces its data', () => {
   const machine = StateMachine.create({ members: [] });

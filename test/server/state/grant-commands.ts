@@ -1,5 +1,5 @@
 /** Builders for grant commands in tests. Fields that a test does not set have their defaults. */
-import type { GrantAcquireCommand, GrantReleaseCommand } from '../../../server/state/model/command.js';
+import type { GrantAcquireCommand, GrantReleaseCommand } from '../../../server/state/model/command.ts';
 
 export function acquire(attempt: string, lease: bigint, rest: Partial<GrantAcquireCommand> = {}): GrantAcquireCommand {
   return {

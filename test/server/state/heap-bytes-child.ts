@@ -1,10 +1,10 @@
 /** Builds states of several shapes, and prints the estimated and the measured heap of each. Needs `--expose-gc`. */
 import { getHeapSpaceStatistics } from 'node:v8';
-import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.js';
-import type { Command } from '../../../server/state/model/command.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { del, grant, put, sessionOpen } from './commands.js';
-import { acquire } from './grant-commands.js';
+import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.ts';
+import type { Command } from '../../../server/state/model/command.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { del, grant, put, sessionOpen } from './commands.ts';
+import { acquire } from './grant-commands.ts';
 
 const COUNT = 30_000;
 const keyOf = (n: number): string => `jobs/${String(Math.imul(n, 0x9e37_79b1) >>> 0).padStart(30, '0')}`;

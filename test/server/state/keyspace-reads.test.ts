@@ -1,12 +1,12 @@
 /** The reads that use the store's indexes instead of visiting every key or revision. */
 import { describe, expect, it, vi } from 'vitest';
-import { KeyRights } from '../../../server/state/auth/key-rights.js';
-import type { RangeQuery } from '../../../server/state/model/command.js';
-import { prefixKeyRange } from '../../../server/state/model/key-range.js';
-import { HISTORY_PAGE_BYTES } from '../../../server/state/mvcc/history-page.js';
-import { KeyHistory } from '../../../server/state/mvcc/key-history.js';
-import { USAGE_PATH_BYTES_MAX, type UsageQuery } from '../../../server/state/mvcc/usage-scan.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
+import { KeyRights } from '../../../server/state/auth/key-rights.ts';
+import type { RangeQuery } from '../../../server/state/model/command.ts';
+import { prefixKeyRange } from '../../../server/state/model/key-range.ts';
+import { HISTORY_PAGE_BYTES } from '../../../server/state/mvcc/history-page.ts';
+import { KeyHistory } from '../../../server/state/mvcc/key-history.ts';
+import { USAGE_PATH_BYTES_MAX, type UsageQuery } from '../../../server/state/mvcc/usage-scan.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
 
 function store() {
   const machine = StateMachine.create({ members: [] });

@@ -2,7 +2,7 @@
  * Generates random requests, most of them valid, over a small set of edge-case keys. Revisions are drawn near the
  * store's revision, so that reads hit compacted, current and future revisions.
  */
-import type { Random } from '../../../server/lib/random.js';
+import type { Random } from '../../../server/lib/random.ts';
 import type {
   Command,
   Compare,
@@ -11,8 +11,8 @@ import type {
   RangeQuery,
   TxnCommand,
   TxnOp,
-} from '../../../server/state/model/command.js';
-import { checkpoint, compact, del, expire, grant, put, range, revoke, txn } from './commands.js';
+} from '../../../server/state/model/command.ts';
+import { checkpoint, compact, del, expire, grant, put, range, revoke, txn } from './commands.ts';
 
 const KEYS = ['\0', '\0\0', 'a', 'a\0', 'a\xff', 'b', 'b\0b', 'c', 'd', '\xff', '\xff\0', '\xff\xff'];
 const VALUES = ['', 'v1', 'v2', 'v3', '\0', '\xff'];

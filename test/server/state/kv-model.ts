@@ -11,9 +11,9 @@ import type {
   RangeQuery,
   TxnCommand,
   TxnOp,
-} from '../../../server/state/model/command.js';
-import type { ErrorCode } from '../../../server/lib/quorate-error.js';
-import type { DeleteCause, KeyValue, LeaseInfo, RangeResult, Revision } from '../../../server/state/model/result.js';
+} from '../../../server/state/model/command.ts';
+import type { ErrorCode } from '../../../server/lib/quorate-error.ts';
+import type { DeleteCause, KeyValue, LeaseInfo, RangeResult, Revision } from '../../../server/state/model/result.ts';
 
 export interface ModelWrite {
   readonly key: string;
@@ -352,8 +352,11 @@ function keysWritten(ops: readonly TxnOp[]): { puts: string[]; deletes: DeleteRa
 // ---- Helpers.
 
 class Refused extends Error {
-  constructor(readonly code: ErrorCode) {
+  readonly code: ErrorCode;
+
+  constructor(code: ErrorCode) {
     super(code);
+    this.code = code;
   }
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { LeaseTable } from '../../../server/state/lease/lease-table.js';
+import { LeaseTable } from '../../../server/state/lease/lease-table.ts';
 
 it("a repeated permission check of a lease's keys visits only the keys attached since the last check, once each", () => {
   const table = new LeaseTable();

@@ -1,12 +1,12 @@
 /** Lease cases that the property test does not reach: limits, delete causes, terms and the stored records. */
 import { describe, expect, it } from 'vitest';
-import { EXPIRE_KEYS_TARGET, LEASE_TTL_MS_MAX } from '../../../server/state/lease-commands.js';
-import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX } from '../../../server/state/lease/lease-table.js';
-import type { Applied } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { StateRebuild } from '../../../server/state/state-rebuild.js';
-import { codeOfApplied } from '../../harness/error-codes.js';
-import { checkpoint, del, expire, grant, put, revoke, txn } from './commands.js';
+import { EXPIRE_KEYS_TARGET, LEASE_TTL_MS_MAX } from '../../../server/state/lease-commands.ts';
+import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX } from '../../../server/state/lease/lease-table.ts';
+import type { Applied } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { StateRebuild } from '../../../server/state/state-rebuild.ts';
+import { codeOfApplied } from '../../harness/error-codes.ts';
+import { checkpoint, del, expire, grant, put, revoke, txn } from './commands.ts';
 
 const TERM = 4;
 

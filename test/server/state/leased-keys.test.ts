@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { LEASE_KEYS_MAX } from '../../../server/state/lease/lease-table.js';
-import { LeasedKeys } from '../../../server/state/lease/leased-keys.js';
+import { LEASE_KEYS_MAX } from '../../../server/state/lease/lease-table.ts';
+import { LeasedKeys } from '../../../server/state/lease/leased-keys.ts';
 
 it('a lease accepts no more attached keys than the per-lease maximum', () => {
   const keys = new LeasedKeys();

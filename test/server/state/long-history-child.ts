@@ -1,7 +1,7 @@
 /** Child process of long-history.long.test.ts: rebuilds a long history of one key, extends it, reads it and compacts it. */
-import { StateRebuild } from '../../../server/state/state-rebuild.js';
-import { compact, put, range } from './commands.js';
-import { opened } from './machine-on-disk.js';
+import { StateRebuild } from '../../../server/state/state-rebuild.ts';
+import { compact, put, range } from './commands.ts';
+import { opened } from './machine-on-disk.ts';
 
 const versions = Number(process.argv[2]);
 const rebuild = new StateRebuild({ level: 0, revision: versions + 1, compactedRevision: -1, members: [] });

@@ -1,13 +1,13 @@
 /** A state machine with a simulated disk that stores its writes, so that tests can read old values and restart it. */
-import type { Alarm, Command, RangeQuery, Stamp } from '../../../server/state/model/command.js';
-import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
-import type { RevisionRecord } from '../../../server/state/mvcc/revision.js';
-import type { Applied, LeaseInfo, MemberInfo, RangeResult, StateWrite } from '../../../server/state/model/result.js';
-import type { SessionRecord } from '../../../server/state/session/session-table.js';
-import { StateMachine, type Opened } from '../../../server/state/state-machine.js';
-import { StateRebuild } from '../../../server/state/state-rebuild.js';
-import { replySubkey } from '../../../server/storage/codec/keys.js';
-import * as sessionCodec from '../../../server/storage/codec/session-codec.js';
+import type { Alarm, Command, RangeQuery, Stamp } from '../../../server/state/model/command.ts';
+import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.ts';
+import type { RevisionRecord } from '../../../server/state/mvcc/revision.ts';
+import type { Applied, LeaseInfo, MemberInfo, RangeResult, StateWrite } from '../../../server/state/model/result.ts';
+import type { SessionRecord } from '../../../server/state/session/session-table.ts';
+import { StateMachine, type Opened } from '../../../server/state/state-machine.ts';
+import { StateRebuild } from '../../../server/state/state-rebuild.ts';
+import { replySubkey } from '../../../server/storage/codec/keys.ts';
+import * as sessionCodec from '../../../server/storage/codec/session-codec.ts';
 
 export class MachineOnDisk {
   #machine: StateMachine;

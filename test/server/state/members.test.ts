@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { MemberTable } from '../../../server/state/members.js';
-import type { MemberInfo } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import { MemberTable } from '../../../server/state/members.ts';
+import type { MemberInfo } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 const member = (id: bigint): MemberInfo => ({ id, name: '', peerUrls: [`http://peer-${id}`], clientUrls: [] });
 const publish = (id: bigint, name: string) =>

@@ -1,10 +1,10 @@
 /** Tests that a deletion has the same effect however far it was prepared, and whatever was applied in between. */
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Command, Compare, TxnOp } from '../../../server/state/model/command.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { compact, del, expire, grant, put, revoke, sessionOpen, txn } from './commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import type { Command, Compare, TxnOp } from '../../../server/state/model/command.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { compact, del, expire, grant, put, revoke, sessionOpen, txn } from './commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 const LEASES = [7n, 8n, 9n];
 const lease = fc.constantFrom(...LEASES);

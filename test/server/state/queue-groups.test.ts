@@ -1,16 +1,16 @@
 import { describe, expect, it, vi } from 'vitest';
-import { GROUP_CONSUMER_START } from '../../../common/recipes/queue-groups.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.js';
-import { growthOf } from '../../../server/state/command-growth.js';
-import { levelOf } from '../../../server/state/command-level.js';
-import type { ClaimOp, DispatchOp, EnqueueOp, TxnOp } from '../../../server/state/model/command.js';
-import { WriteSize } from '../../../server/state/mvcc/write-size.js';
-import { GROUP_LEVEL, JOB_BYTES_MAX } from '../../../server/state/txn/queue-writer.js';
-import { pick } from '../../../testing/virtual/draws.js';
-import { firstSeed, runs } from '../../harness/seed.js';
-import { del, grant, put, range, txn } from './commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import { GROUP_CONSUMER_START } from '../../../common/recipes/queue-groups.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.ts';
+import { growthOf } from '../../../server/state/command-growth.ts';
+import { levelOf } from '../../../server/state/command-level.ts';
+import type { ClaimOp, DispatchOp, EnqueueOp, TxnOp } from '../../../server/state/model/command.ts';
+import { WriteSize } from '../../../server/state/mvcc/write-size.ts';
+import { GROUP_LEVEL, JOB_BYTES_MAX } from '../../../server/state/txn/queue-writer.ts';
+import { pick } from '../../../testing/virtual/draws.ts';
+import { firstSeed, runs } from '../../harness/seed.ts';
+import { del, grant, put, range, txn } from './commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 /** The first letter of a job's name is its group. */
 const grouped = (name: string): string => `{"group":"${name.charAt(0)}",${name}`;

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.js';
-import { levelOf } from '../../../server/state/command-level.js';
-import type { ClaimOp, Command, EnqueueOp, TxnOp } from '../../../server/state/model/command.js';
-import { JOB_BYTES_MAX } from '../../../server/state/txn/queue-writer.js';
-import { del, grant, put, range, txn } from './commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.ts';
+import { levelOf } from '../../../server/state/command-level.ts';
+import type { ClaimOp, Command, EnqueueOp, TxnOp } from '../../../server/state/model/command.ts';
+import { JOB_BYTES_MAX } from '../../../server/state/txn/queue-writer.ts';
+import { del, grant, put, range, txn } from './commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 function enqueue(value: string, rest: Partial<EnqueueOp> = {}): EnqueueOp {
   return { kind: 'enqueue', key: 'q/', value, place: 'ready/', id: '', maxDepth: 10, ...rest };

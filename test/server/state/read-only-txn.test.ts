@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { isReadOnlyTxn, isSerializableTxn } from '../../../server/state/read-only-txn.js';
-import { del, put, range, txn } from './commands.js';
+import { isReadOnlyTxn, isSerializableTxn } from '../../../server/state/read-only-txn.ts';
+import { del, put, range, txn } from './commands.ts';
 
 const local = range('a', '', { serializable: true });
 const linear = range('a');

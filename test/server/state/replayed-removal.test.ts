@@ -1,7 +1,7 @@
 /** A member that joins starts with the present member list, and may then apply the log from its first entry. */
 import { expect, it } from 'vitest';
-import type { ChangeMemberCommand } from '../../../server/state/model/command.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
+import type { ChangeMemberCommand } from '../../../server/state/model/command.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
 
 const member = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}:2380`], clientUrls: [] });
 const CHANGES: readonly ChangeMemberCommand[] = [

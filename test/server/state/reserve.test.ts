@@ -1,9 +1,9 @@
 /** The bounds of the reserve, which apply enforces. */
 import { describe, expect, it } from 'vitest';
-import type { Command, ReserveUse } from '../../../server/state/model/command.js';
-import { RESERVE_LIVE_BYTES, RESERVE_WRITTEN_BYTES } from '../../../server/state/reserve.js';
-import { compact, del, put } from './commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import type { Command, ReserveUse } from '../../../server/state/model/command.ts';
+import { RESERVE_LIVE_BYTES, RESERVE_WRITTEN_BYTES } from '../../../server/state/reserve.ts';
+import { compact, del, put } from './commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 const VALUE = 'x'.repeat(128 * 1024);
 const alarm = (change: 'raise' | 'clear', member = 1n, isOwn = true): Command => ({

@@ -2,7 +2,7 @@
  * The reference model of sessions: it keeps every reply forever and computes everything by linear scans. `Answer` is
  * whatever the test expects a retry to return.
  */
-import type { Stamp } from '../../../server/state/model/command.js';
+import type { Stamp } from '../../../server/state/model/command.ts';
 
 export interface ModelSession<Answer> {
   readonly id: number;

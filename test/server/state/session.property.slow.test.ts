@@ -6,16 +6,16 @@
  */
 import { deepStrictEqual } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import type { Command, Stamp } from '../../../server/state/model/command.js';
-import type { Applied, CommandOutcome, RangeResult, TxnOpResult } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { codeOfApplied } from '../../harness/error-codes.js';
-import { clusterTime, compact, put, range, sessionOpen, txn, VOID } from './commands.js';
-import { KvGenerator } from './kv-generator.js';
-import { MachineOnDisk, opened } from './machine-on-disk.js';
-import { CLOSED, SessionModel } from './session-model.js';
-import { firstSeed, runs } from '../../harness/seed.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import type { Command, Stamp } from '../../../server/state/model/command.ts';
+import type { Applied, CommandOutcome, RangeResult, TxnOpResult } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { codeOfApplied } from '../../harness/error-codes.ts';
+import { clusterTime, compact, put, range, sessionOpen, txn, VOID } from './commands.ts';
+import { KvGenerator } from './kv-generator.ts';
+import { MachineOnDisk, opened } from './machine-on-disk.ts';
+import { CLOSED, SessionModel } from './session-model.ts';
+import { firstSeed, runs } from '../../harness/seed.ts';
 
 const RUNS = runs({ always: 60, nightly: 1_500 });
 const FIRST_SEED = firstSeed();

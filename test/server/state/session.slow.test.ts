@@ -2,8 +2,8 @@
  * Session cases that the property test does not reach: limits, reply slots on disk, mass expiry and invalid commands.
  */
 import { describe, expect, it } from 'vitest';
-import type { Command, Stamp } from '../../../server/state/model/command.js';
-import type { Applied } from '../../../server/state/model/result.js';
+import type { Command, Stamp } from '../../../server/state/model/command.ts';
+import type { Applied } from '../../../server/state/model/result.ts';
 import {
   CLIENT_NAME_LENGTH_MAX,
   CLUSTER_TIME_PERIOD_MS,
@@ -14,11 +14,11 @@ import {
   SESSIONS_MAX,
   WINDOW_BYTES,
   WINDOW_REPLIES,
-} from '../../../server/state/session/session-limits.js';
-import type { SessionRecord } from '../../../server/state/session/session-table.js';
-import { StateRebuild } from '../../../server/state/state-rebuild.js';
-import { clusterTime, expire, grant, put, range, revoke, sessionOpen, txn, VOID } from './commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+} from '../../../server/state/session/session-limits.ts';
+import type { SessionRecord } from '../../../server/state/session/session-table.ts';
+import { StateRebuild } from '../../../server/state/state-rebuild.ts';
+import { clusterTime, expire, grant, put, range, revoke, sessionOpen, txn, VOID } from './commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 const TERM = 4;
 

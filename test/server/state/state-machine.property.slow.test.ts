@@ -4,16 +4,16 @@
  */
 import { deepStrictEqual } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import type { Command, RangeQuery } from '../../../server/state/model/command.js';
-import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
-import type { Pin } from '../../../server/state/mvcc/pins.js';
-import type { Applied, LeaseInfo, RangeResult, Revision, TxnOpResult } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { KvGenerator } from './kv-generator.js';
-import { KvModel, type ModelAnswer, type ModelOpResult, type ModelResult } from './kv-model.js';
-import { keyOf, MachineOnDisk, opened } from './machine-on-disk.js';
-import { firstSeed, runs } from '../../harness/seed.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import type { Command, RangeQuery } from '../../../server/state/model/command.ts';
+import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.ts';
+import type { Pin } from '../../../server/state/mvcc/pins.ts';
+import type { Applied, LeaseInfo, RangeResult, Revision, TxnOpResult } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { KvGenerator } from './kv-generator.ts';
+import { KvModel, type ModelAnswer, type ModelOpResult, type ModelResult } from './kv-model.ts';
+import { keyOf, MachineOnDisk, opened } from './machine-on-disk.ts';
+import { firstSeed, runs } from '../../harness/seed.ts';
 
 const RUNS = runs({ always: 120, nightly: 12_000 });
 const FIRST_SEED = firstSeed();

@@ -1,11 +1,11 @@
 /** Tests the effects and results of single commands. The property test covers their combinations. */
 import { describe, expect, it } from 'vitest';
-import type { Command } from '../../../server/state/model/command.js';
-import type { Applied, TxnOpResult } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { codeOfApplied } from '../../harness/error-codes.js';
-import { compact, del, kv, put, range, unknownCommand, txn } from './commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import type { Command } from '../../../server/state/model/command.ts';
+import type { Applied, TxnOpResult } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { codeOfApplied } from '../../harness/error-codes.ts';
+import { compact, del, kv, put, range, unknownCommand, txn } from './commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 function machineAfter(...commands: Command[]): MachineOnDisk {
   const real = new MachineOnDisk();

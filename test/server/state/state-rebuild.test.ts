@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { RevisionRecord } from '../../../server/state/mvcc/revision.js';
-import { StateRebuild } from '../../../server/state/state-rebuild.js';
-import { compact, del, kv, put, range } from './commands.js';
-import { MachineOnDisk } from './machine-on-disk.js';
+import type { RevisionRecord } from '../../../server/state/mvcc/revision.ts';
+import { StateRebuild } from '../../../server/state/state-rebuild.ts';
+import { compact, del, kv, put, range } from './commands.ts';
+import { MachineOnDisk } from './machine-on-disk.ts';
 
 const record = (main: number, sub = 0): RevisionRecord => ({
   revision: { main, sub },

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { CallStats } from '../../../server/stats/call-stats.js';
+import { CallStats } from '../../../server/stats/call-stats.ts';
 
 const origin = { address: (): string => '127.0.0.1:4' };
 

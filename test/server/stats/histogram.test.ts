@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Histogram } from '../../../server/stats/histogram.js';
+import { Histogram } from '../../../server/stats/histogram.ts';
 
 it('Histogram.merge combines histograms into coarser buckets', () => {
   const [one, two] = [new Histogram([1, 2, 4, 8]), new Histogram([2, 8, 9])];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { HotPrefixes } from '../../../server/stats/hot-prefixes.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import { HotPrefixes } from '../../../server/stats/hot-prefixes.ts';
+import { VirtualClock } from '../node/virtual-clock.ts';
 
 function started(): { readonly clock: VirtualClock; readonly prefixes: HotPrefixes } {
   const clock = new VirtualClock();

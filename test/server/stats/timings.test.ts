@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { Histogram, exponentialBounds } from '../../../server/stats/histogram.js';
-import { LoopDelays } from '../../../server/stats/loop-delays.js';
-import { Timings } from '../../../server/stats/timings.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import { Histogram, exponentialBounds } from '../../../server/stats/histogram.ts';
+import { LoopDelays } from '../../../server/stats/loop-delays.ts';
+import { Timings } from '../../../server/stats/timings.ts';
+import { VirtualClock } from '../node/virtual-clock.ts';
 
 describe('Histogram', () => {
   it('counts a value in the first bucket that covers it', () => {

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { chooseEngine, createEngine, rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.js';
-import type { EngineHost } from '../../../server/storage/choose-engine.js';
+import { chooseEngine, createEngine, rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.ts';
+import type { EngineHost } from '../../../server/storage/choose-engine.ts';
 
 const PACKAGE = '/app/node_modules/rocksdb';
 

@@ -1,9 +1,9 @@
 /** Tests that startup reports corrupt or missing records, and never mistakes corruption for the end of the log. */
 import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { byteStringFrom } from '../../../server/lib/bytes.js';
-import type { EngineOp } from '../../../server/storage/engine/engine.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
+import { byteStringFrom } from '../../../server/lib/bytes.ts';
+import type { EngineOp } from '../../../server/storage/engine/engine.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
 import {
   appliedSubkey,
   compactedSubkey,
@@ -14,12 +14,12 @@ import {
   sessionClockSubkey,
   sessionSubkey,
   stateKey,
-} from '../../../server/storage/codec/keys.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import { entryOp, hardStateOp, metaPut, stateOp, statePut } from '../../../server/storage/codec/record-ops.js';
-import { StorageCorruptionError } from '../../../server/storage/storage-errors.js';
-import { encodeApplied } from '../../../server/storage/codec/codec.js';
+} from '../../../server/storage/codec/keys.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { entryOp, hardStateOp, metaPut, stateOp, statePut } from '../../../server/storage/codec/record-ops.ts';
+import { StorageCorruptionError } from '../../../server/storage/storage-errors.ts';
+import { encodeApplied } from '../../../server/storage/codec/codec.ts';
 import {
   applied,
   dumpMember,
@@ -35,7 +35,7 @@ import {
   stateUpTo,
   SYNC,
   type MemberDump,
-} from './member-kit.js';
+} from './member-kit.ts';
 
 let disk: MemoryDisk;
 let identityFile: MemoryIdentityFile;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { bumpedCounter } from '../../../server/storage/counter-bump.js';
-import { numberAt } from '../../../server/storage/data-dir/bootstrap-disks.js';
-import { defaultBump } from '../../../server/storage/etcd-snapshot/restored-state.js';
+import { bumpedCounter } from '../../../server/storage/counter-bump.ts';
+import { numberAt } from '../../../server/storage/data-dir/bootstrap-disks.ts';
+import { defaultBump } from '../../../server/storage/etcd-snapshot/restored-state.ts';
 
 const START_MS = Date.UTC(2027, 0);
 const RECOVERIES = 4;

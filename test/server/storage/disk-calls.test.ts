@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { DiskCalls } from '../../../server/storage/disk-calls.js';
-import type { EngineBinding } from '../../../server/storage/engine/engine-binding.js';
-import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.js';
+import { DiskCalls } from '../../../server/storage/disk-calls.ts';
+import type { EngineBinding } from '../../../server/storage/engine/engine-binding.ts';
+import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.ts';
 
 const idle: EngineBinding = {
   name: 'memory',

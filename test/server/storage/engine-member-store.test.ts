@@ -1,13 +1,13 @@
 /** Tests that the member store loads after a restart what it saved before. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { rebuildState } from '../../../server/node/apply/rebuild.js';
-import type { StateWrite } from '../../../server/state/model/result.js';
-import { EngineError, type EngineOp } from '../../../server/storage/engine/engine.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import type { LoadedMember, MemberStore } from '../../../server/storage/member-store.js';
-import { hardStateOp } from '../../../server/storage/codec/record-ops.js';
+import { rebuildState } from '../../../server/node/apply/rebuild.ts';
+import type { StateWrite } from '../../../server/state/model/result.ts';
+import { EngineError, type EngineOp } from '../../../server/storage/engine/engine.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import type { LoadedMember, MemberStore } from '../../../server/storage/member-store.ts';
+import { hardStateOp } from '../../../server/storage/codec/record-ops.ts';
 import {
   applied,
   CLUSTER,
@@ -28,7 +28,7 @@ import {
   stateUpTo,
   SYNC,
   tombstone,
-} from './member-kit.js';
+} from './member-kit.ts';
 
 let engine: MemoryEngine;
 let identityFile: MemoryIdentityFile;

@@ -1,15 +1,15 @@
 /** Tests how a release handles data of another feature level or store format. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { decodeIdentity } from '../../../server/storage/codec/codec.js';
-import { metaKey } from '../../../server/storage/codec/keys.js';
-import { openRecord } from '../../../server/storage/codec/record.js';
-import type { Engine } from '../../../server/storage/engine/engine.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import type { Migration } from '../../../server/storage/formats.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import type { MemberStore } from '../../../server/storage/member-store.js';
-import { applied, entries, failureOf, hard, openStore, type OpenOptions, SYNC } from './member-kit.js';
+import { decodeIdentity } from '../../../server/storage/codec/codec.ts';
+import { metaKey } from '../../../server/storage/codec/keys.ts';
+import { openRecord } from '../../../server/storage/codec/record.ts';
+import type { Engine } from '../../../server/storage/engine/engine.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import type { Migration } from '../../../server/storage/formats.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import type { MemberStore } from '../../../server/storage/member-store.ts';
+import { applied, entries, failureOf, hard, openStore, type OpenOptions, SYNC } from './member-kit.ts';
 
 let disk: MemoryDisk;
 let identityFile: MemoryIdentityFile;

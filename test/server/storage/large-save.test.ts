@@ -1,14 +1,14 @@
 /** Tests that a large save is encoded in slices and yields to the event loop. */
 import { expect, it } from 'vitest';
-import { encodeInSlices } from '../../../server/storage/codec/large-batch.js';
-import { encode } from '../../../server/storage/codec/state-ops.js';
-import type { EngineOp } from '../../../server/storage/engine/engine.js';
-import { tombstone } from '../../../server/state/mvcc/revision-writer.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import type { StateWrite } from '../../../server/state/model/result.js';
-import { applied, dumpState, entries, hard, NO_SYNC, openStore, putRevision, SYNC } from './member-kit.js';
+import { encodeInSlices } from '../../../server/storage/codec/large-batch.ts';
+import { encode } from '../../../server/storage/codec/state-ops.ts';
+import type { EngineOp } from '../../../server/storage/engine/engine.ts';
+import { tombstone } from '../../../server/state/mvcc/revision-writer.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import type { StateWrite } from '../../../server/state/model/result.ts';
+import { applied, dumpState, entries, hard, NO_SYNC, openStore, putRevision, SYNC } from './member-kit.ts';
 
 const MANY = 5_001;
 const MEBIBYTE = 1024 * 1024;

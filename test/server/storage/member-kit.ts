@@ -1,15 +1,15 @@
 /** Helpers for the member store tests: builders of entries and writes, and dumps of a store's content. */
-import type { Entry, HardState, SnapshotMeta } from '../../../server/raft/types.js';
-import type { KeyValue, LeaseInfo, MemberInfo, PutRevision, StateWrite } from '../../../server/state/model/result.js';
-import type { SessionRecord } from '../../../server/state/session/session-table.js';
-import { rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.js';
-import type { Engine } from '../../../server/storage/engine/engine.js';
-import type { StateHost } from '../../../server/storage/etcd-snapshot/backup.js';
-import type { Migration } from '../../../server/storage/formats.js';
-import { MemoryIdentityFile, type IdentityFile } from '../../../server/storage/data-dir/identity.js';
-import type { AppliedPoint, LoadedMember, MemberStore, StateRecords } from '../../../server/storage/member-store.js';
-import type { StoredRevision } from '../../../server/storage/member-store.js';
-import { openMemberStore } from '../../../server/storage/open-member-store.js';
+import type { Entry, HardState, SnapshotMeta } from '../../../server/raft/types.ts';
+import type { KeyValue, LeaseInfo, MemberInfo, PutRevision, StateWrite } from '../../../server/state/model/result.ts';
+import type { SessionRecord } from '../../../server/state/session/session-table.ts';
+import { rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.ts';
+import type { Engine } from '../../../server/storage/engine/engine.ts';
+import type { StateHost } from '../../../server/storage/etcd-snapshot/backup.ts';
+import type { Migration } from '../../../server/storage/formats.ts';
+import { MemoryIdentityFile, type IdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import type { AppliedPoint, LoadedMember, MemberStore, StateRecords } from '../../../server/storage/member-store.ts';
+import type { StoredRevision } from '../../../server/storage/member-store.ts';
+import { openMemberStore } from '../../../server/storage/open-member-store.ts';
 
 /** The production engines that can load on this host. */
 export const ENGINES = (['rocksdb', 'classic-level'] as const).filter(

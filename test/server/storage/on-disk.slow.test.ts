@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { createEngine } from '../../../server/storage/choose-engine.js';
-import { openDataDirectory } from '../../../server/storage/data-dir/data-directory.js';
-import type { Engine } from '../../../server/storage/engine/engine.js';
-import type { MemberStore } from '../../../server/storage/member-store.js';
-import { openMemberStore } from '../../../server/storage/open-member-store.js';
-import { drain, expectCode } from '../engines/engine.contract.js';
+import { createEngine } from '../../../server/storage/choose-engine.ts';
+import { openDataDirectory } from '../../../server/storage/data-dir/data-directory.ts';
+import type { Engine } from '../../../server/storage/engine/engine.ts';
+import type { MemberStore } from '../../../server/storage/member-store.ts';
+import { openMemberStore } from '../../../server/storage/open-member-store.ts';
+import { drain, expectCode } from '../engines/engine.contract.ts';
 import {
   applied,
   CLUSTER,
@@ -27,9 +27,9 @@ import {
   MEMBERS,
   putRevision,
   SYNC,
-} from './member-kit.js';
-import { needsRocksdb } from '../../harness/rocksdb.js';
-import { copyRunning } from '../../harness/running-copy.js';
+} from './member-kit.ts';
+import { needsRocksdb } from '../../harness/rocksdb.ts';
+import { copyRunning } from '../../harness/running-copy.ts';
 
 type Name = (typeof ENGINES)[number];
 const REPOSITORY = fileURLToPath(new URL('../../..', import.meta.url));

@@ -1,15 +1,15 @@
 /** Tests that a member opens only its own data directory, and leaves a rejected directory unchanged. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { byteStringFrom } from '../../../server/lib/bytes.js';
-import type { Engine } from '../../../server/storage/engine/engine.js';
-import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import { everyKey, metaKey } from '../../../server/storage/codec/keys.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import { metaPut } from '../../../server/storage/codec/record-ops.js';
-import { openMemberStore } from '../../../server/storage/open-member-store.js';
-import { CLUSTER, CONF, failureOf, MEMBER, openStore, SYNC, type OpenOptions } from './member-kit.js';
+import { byteStringFrom } from '../../../server/lib/bytes.ts';
+import type { Engine } from '../../../server/storage/engine/engine.ts';
+import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import { everyKey, metaKey } from '../../../server/storage/codec/keys.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { metaPut } from '../../../server/storage/codec/record-ops.ts';
+import { openMemberStore } from '../../../server/storage/open-member-store.ts';
+import { CLUSTER, CONF, failureOf, MEMBER, openStore, SYNC, type OpenOptions } from './member-kit.ts';
 
 let disk: MemoryDisk;
 let identityFile: MemoryIdentityFile;

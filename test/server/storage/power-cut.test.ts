@@ -3,11 +3,11 @@
  * next startup must load the exact state after one of the steps, and no older one than the last durable step.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import type { MemberStore } from '../../../server/storage/member-store.js';
-import { codeOfError } from '../../harness/error-codes.js';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import type { MemberStore } from '../../../server/storage/member-store.ts';
+import { codeOfError } from '../../harness/error-codes.ts';
 import {
   allChunks,
   applied,
@@ -22,8 +22,8 @@ import {
   stateUpTo,
   SYNC,
   type MemberDump,
-} from './member-kit.js';
-import { CuttableIdentityFile, PowerCut } from './power-cut.js';
+} from './member-kit.ts';
+import { CuttableIdentityFile, PowerCut } from './power-cut.ts';
 
 interface Step {
   readonly run: (store: MemberStore) => Promise<void>;

@@ -1,8 +1,8 @@
 /**
  * Simulates a power failure at the n-th crash point: before a write or fsync, or around a write of the identity file.
  */
-import type { IdentityFile } from '../../../server/storage/data-dir/identity.js';
-import type { MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.js';
+import type { IdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import type { MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.ts';
 
 export class PowerCut {
   readonly #at: number;

@@ -4,10 +4,10 @@ import { mkdtemp, readdir, rm, truncate } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { createEngine } from '../../../server/storage/choose-engine.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import type { MemberStore } from '../../../server/storage/member-store.js';
-import { applied, ENGINES, entry, hard, openStore, putRevision, SYNC } from './member-kit.js';
+import { createEngine } from '../../../server/storage/choose-engine.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import type { MemberStore } from '../../../server/storage/member-store.ts';
+import { applied, ENGINES, entry, hard, openStore, putRevision, SYNC } from './member-kit.ts';
 
 const REVISIONS = 2_000;
 

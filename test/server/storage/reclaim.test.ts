@@ -1,8 +1,8 @@
 import { expect, it, vi } from 'vitest';
-import type { EngineOp } from '../../../server/storage/engine/engine.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import { compactInParts } from '../../../server/storage/reclaim.js';
+import type { EngineOp } from '../../../server/storage/engine/engine.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { compactInParts } from '../../../server/storage/reclaim.ts';
 
 it('compactInParts splits an engine compaction into key ranges of equal data size, even with unevenly spread keys', async () => {
   const engine = new MemoryEngine(new MemoryDisk());

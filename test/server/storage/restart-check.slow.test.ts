@@ -3,12 +3,12 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { identityFileIn } from '../../../server/storage/data-dir/data-directory.js';
-import { foundingIdentity, writeIdentity } from '../../../server/storage/data-dir/identity.js';
-import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.js';
-import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.js';
-import { RestartCheck } from '../../../server/storage/restart-check.js';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { identityFileIn } from '../../../server/storage/data-dir/data-directory.ts';
+import { foundingIdentity, writeIdentity } from '../../../server/storage/data-dir/identity.ts';
+import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.ts';
+import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.ts';
+import { RestartCheck } from '../../../server/storage/restart-check.ts';
 
 const identityOf = (memberId: bigint) =>
   foundingIdentity({ clusterId: 1n, memberId }, 'classic-level', new Map(), undefined);

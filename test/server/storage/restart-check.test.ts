@@ -1,9 +1,9 @@
 import { expect, it, vi } from 'vitest';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.js';
-import { RestartCheck } from '../../../server/storage/restart-check.js';
-import { TestClock } from '../../../server/testing/test-clock.js';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.ts';
+import { RestartCheck } from '../../../server/storage/restart-check.ts';
+import { TestClock } from '../../../server/testing/test-clock.ts';
 
 it('RestartCheck warns once if it cannot read the files three times in a row', async () => {
   const clock = new TestClock();

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { Scrubber } from '../../../server/storage/scrubber.js';
-import { EngineError } from '../../../server/storage/engine/engine.js';
-import { VirtualClock } from '../node/virtual-clock.js';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { Scrubber } from '../../../server/storage/scrubber.ts';
+import { EngineError } from '../../../server/storage/engine/engine.ts';
+import { VirtualClock } from '../node/virtual-clock.ts';
 
 const MIB_A_ROUND = 60;
 

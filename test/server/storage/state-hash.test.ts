@@ -1,12 +1,12 @@
 /** Tests that the state hash is independent of batching, restarts and compaction, and changes with any difference. */
 import { describe, expect, it } from 'vitest';
-import type { SessionOutcome, StateWrite } from '../../../server/state/model/result.js';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
-import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
-import type { MemberStore } from '../../../server/storage/member-store.js';
-import { openMemberStore } from '../../../server/storage/open-member-store.js';
-import { StateHashes } from '../../../server/storage/state-hash.js';
+import type { SessionOutcome, StateWrite } from '../../../server/state/model/result.ts';
+import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import type { MemberStore } from '../../../server/storage/member-store.ts';
+import { openMemberStore } from '../../../server/storage/open-member-store.ts';
+import { StateHashes } from '../../../server/storage/state-hash.ts';
 import {
   allChunks,
   applied,
@@ -21,7 +21,7 @@ import {
   putRevision,
   SYNC,
   tombstone,
-} from './member-kit.js';
+} from './member-kit.ts';
 
 const PUT: SessionOutcome = { ok: true, result: { kind: 'put', prevKv: undefined } };
 

@@ -3,8 +3,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Client, connect, get, put } from '../../../client/index.js';
-import { until } from '../../harness/cluster.js';
+import { type Client, connect, get, put } from '../../../client/index.ts';
+import { until } from '../../harness/cluster.ts';
 import {
   memberArguments,
   type MemberSpec,
@@ -12,10 +12,10 @@ import {
   quorateMain,
   requirePeer,
   untilServing,
-} from '../../harness/etcd.js';
-import { type RunningProcess, startProcess } from '../../harness/process.js';
-import { ENGINES } from './member-kit.js';
-import { checkSyncOrder, TRACED_CALLS } from './system-calls.js';
+} from '../../harness/etcd.ts';
+import { type RunningProcess, startProcess } from '../../harness/process.ts';
+import { ENGINES } from './member-kit.ts';
+import { checkSyncOrder, TRACED_CALLS } from './system-calls.ts';
 
 /** The number of concurrent writes, so that they share batches and fsyncs. */
 const AT_ONCE = 8;

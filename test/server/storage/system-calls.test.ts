@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { checkSyncOrder } from './system-calls.js';
+import { checkSyncOrder } from './system-calls.ts';
 
 // strace pads short process IDs with spaces.
 const OPENED = '7     openat(AT_FDCWD</>, "/data/db/4.log", O_WRONLY|O_CREAT, 0644) = 22</data/db/4.log>';

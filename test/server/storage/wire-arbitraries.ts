@@ -1,6 +1,6 @@
 /** Generators for testing hand-written codecs: integers of every varint length, and nearly valid messages. */
 import * as fc from 'fast-check';
-import { mutationsOf } from '../../harness/fuzz.js';
+import { mutationsOf } from '../../harness/fuzz.ts';
 
 export const safeNumber = fc.oneof(
   fc.nat(300),

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { createConfig, startServer, TestClock } from '../../../server/index.js';
-import { ANY_PORTS, freePort } from '../../harness/ports.js';
+import { createConfig, startServer, TestClock } from '../../../server/index.ts';
+import { ANY_PORTS, freePort } from '../../harness/ports.ts';
 
 it('a member with a pending read stops although its TestClock never advances', async () => {
   const clock = new TestClock();

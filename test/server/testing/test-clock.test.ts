@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { TestClock } from '../../../server/testing/test-clock.js';
+import { TestClock } from '../../../server/testing/test-clock.ts';
 
 describe('TestClock', () => {
   it('advance fires the due timers in order', async () => {

@@ -13,13 +13,13 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
-import { type Clock, systemClock } from '../../../server/lib/clock.js';
-import type { Logger } from '../../../server/lib/logger.js';
-import { Certificates } from '../../../server/tls/certificates.js';
-import { readCredentials, readRevokedSerials } from '../../../server/tls/credentials.js';
-import type { TlsSettings } from '../../../server/tls/tls-settings.js';
-import { Authority, type Issued } from '../../harness/certificates.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { type Clock, systemClock } from '../../../server/lib/clock.ts';
+import type { Logger } from '../../../server/lib/logger.ts';
+import { Certificates } from '../../../server/tls/certificates.ts';
+import { readCredentials, readRevokedSerials } from '../../../server/tls/credentials.ts';
+import type { TlsSettings } from '../../../server/tls/tls-settings.ts';
+import { Authority, type Issued } from '../../harness/certificates.ts';
 
 const DAY_MS = 86_400_000;
 const POLL_MS = 10;

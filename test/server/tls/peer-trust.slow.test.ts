@@ -4,16 +4,16 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, credentials } from '@grpc/grpc-js';
-import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { DiagnosisDefinition } from '../../../proto/gen/quorate/v1/diagnosis.ts';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
-import { type Logger, silentLogger } from '../../../server/lib/logger.js';
-import { startServer } from '../../../server/server.js';
-import { openCertificates, type PortCertificates } from '../../../server/wiring/certificates.js';
-import { runCtl } from '../../ctl/fake-host.js';
-import { Authority, type IssueOptions } from '../../harness/certificates.js';
-import { freePorts } from '../../harness/ports.js';
-import { callOn } from '../rpc/call-on.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { type Logger, silentLogger } from '../../../server/lib/logger.ts';
+import { startServer } from '../../../server/server.ts';
+import { openCertificates, type PortCertificates } from '../../../server/wiring/certificates.ts';
+import { runCtl } from '../../ctl/fake-host.ts';
+import { Authority, type IssueOptions } from '../../harness/certificates.ts';
+import { freePorts } from '../../harness/ports.ts';
+import { callOn } from '../rpc/call-on.ts';
 
 const loggerTo = (logged: string[]): Logger => ({ ...silentLogger, warn: (text) => void logged.push(text) });
 

@@ -3,11 +3,11 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../client/index.js';
-import { silentLogger } from '../../../client/lib/logger.js';
-import { TlsMaterial } from '../../../client/transport/tls-credentials.js';
-import { createConfig, startServer } from '../../../server/index.js';
-import { Authority, type Issued } from '../../harness/certificates.js';
+import { connect } from '../../../client/index.ts';
+import { silentLogger } from '../../../client/lib/logger.ts';
+import { TlsMaterial } from '../../../client/transport/tls-credentials.ts';
+import { createConfig, startServer } from '../../../server/index.ts';
+import { Authority, type Issued } from '../../harness/certificates.ts';
 
 let root: Authority;
 let issuing: Authority;

@@ -1,11 +1,11 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { plainSerial, revokedSerials } from '../../../server/tls/revocation-list.js';
-import { Revocations } from '../../../server/tls/revocations.js';
-import { Authority } from '../../harness/certificates.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import { plainSerial, revokedSerials } from '../../../server/tls/revocation-list.ts';
+import { Revocations } from '../../../server/tls/revocations.ts';
+import { Authority } from '../../harness/certificates.ts';
 
 const derOf = (pem: string): Buffer => Buffer.from(pem.replace(/-----[^-]+-----/g, ''), 'base64');
 

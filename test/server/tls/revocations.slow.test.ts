@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { expect, it, onTestFinished } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
-import { startServer } from '../../../server/server.js';
-import { Authority, type Issued } from '../../harness/certificates.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { startServer } from '../../../server/server.ts';
+import { Authority, type Issued } from '../../harness/certificates.ts';
 
 const authority = new Authority();
 const member = authority.issue('member');

@@ -17,13 +17,13 @@ import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import forge from 'node-forge';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
-import { type Clock, systemClock } from '../../../server/lib/clock.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import type { Certificates } from '../../../server/tls/certificates.js';
-import type { Port } from '../../../server/tls/own-certificate.js';
-import { openCertificates, type PortCertificates } from '../../../server/wiring/certificates.js';
-import { Authority } from '../../harness/certificates.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { type Clock, systemClock } from '../../../server/lib/clock.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import type { Certificates } from '../../../server/tls/certificates.ts';
+import type { Port } from '../../../server/tls/own-certificate.ts';
+import { openCertificates, type PortCertificates } from '../../../server/wiring/certificates.ts';
+import { Authority } from '../../harness/certificates.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -36,8 +36,10 @@ class Member {
   #poll: (() => void) | undefined;
   #onPolled: (() => void) | undefined;
   ports: PortCertificates | undefined;
+  readonly port: Port;
 
-  constructor(readonly port: Port = 'client') {
+  constructor(port: Port = 'client') {
+    this.port = port;
     onTestFinished(() => rmSync(this.#dataDir, { recursive: true }));
   }
 

@@ -1,6 +1,6 @@
 import type { PeerCertificate } from 'node:tls';
 import { expect, it } from 'vitest';
-import { identityProblem } from '../../../common/platform/server-identity.js';
+import { identityProblem } from '../../../common/platform/server-identity.ts';
 
 const certificateFor = (subjectaltname: string): PeerCertificate =>
   ({ subject: {}, subjectaltname }) as PeerCertificate;

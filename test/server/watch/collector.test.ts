@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { tombstone } from '../../../server/state/mvcc/revision-writer.js';
-import { Collector } from '../../../server/watch/collector.js';
-import { EventRun } from '../../../server/watch/event-run.js';
-import type { StreamWatcher } from '../../../server/watch/watch-stream.js';
+import { tombstone } from '../../../server/state/mvcc/revision-writer.ts';
+import { Collector } from '../../../server/watch/collector.ts';
+import { EventRun } from '../../../server/watch/event-run.ts';
+import type { StreamWatcher } from '../../../server/watch/watch-stream.ts';
 
 /** Room for four list items. */
 const BYTES_MAX = 400;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { Event } from '../../../server/state/model/result.js';
-import { EventRun } from '../../../server/watch/event-run.js';
+import type { Event } from '../../../server/state/model/result.ts';
+import { EventRun } from '../../../server/watch/event-run.ts';
 
 const event = (main: number): Event => ({
   type: 'put',

@@ -1,11 +1,11 @@
 /** A test rig for the watch hub: a state machine, its hub, and a minimal feeder that reads history from a list. */
-import type { Command } from '../../../server/state/model/command.js';
-import type { Event, KeyValue } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { WatchHub } from '../../../server/watch/watch-hub.js';
-import type { WatchLimits } from '../../../server/watch/watch-limits.js';
-import type { WatchSpec } from '../../../server/watch/watch-output.js';
-import type { WatchStream } from '../../../server/watch/watch-stream.js';
+import type { Command } from '../../../server/state/model/command.ts';
+import type { Event, KeyValue } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { WatchHub } from '../../../server/watch/watch-hub.ts';
+import type { WatchLimits } from '../../../server/watch/watch-limits.ts';
+import type { WatchSpec } from '../../../server/watch/watch-output.ts';
+import type { WatchStream } from '../../../server/watch/watch-stream.ts';
 
 export function spec(key: string, rest: Partial<WatchSpec> = {}): WatchSpec {
   return {

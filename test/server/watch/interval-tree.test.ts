@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import { IntervalTree, NO_END } from '../../../server/watch/interval-tree.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { IntervalTree, NO_END } from '../../../server/watch/interval-tree.ts';
 
 interface Interval {
   readonly start: string;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { checkWatches } from '../../verification/checkers/watch-checker.js';
-import { randomWatches } from './random-watches.js';
+import { checkWatches } from '../../verification/checkers/watch-checker.ts';
+import { randomWatches } from './random-watches.ts';
 
 describe("the server's watch dispatcher under random operations", () => {
   it('keeps all watch guarantees with very small limits', () => {

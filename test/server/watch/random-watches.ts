@@ -2,13 +2,13 @@
  * Runs a random program against the watch hub: all kinds of requests, streams that open and close, stalled readers,
  * compactions and snapshot installs. It records each watcher's output for the watch checker.
  */
-import { type Random, seededRandom } from '../../../server/lib/random.js';
-import { WATCH_LIMITS, type WatchLimits } from '../../../server/watch/watch-limits.js';
-import type { WatchOutput, WatchSpec } from '../../../server/watch/watch-output.js';
-import type { WatchStream } from '../../../server/watch/watch-stream.js';
-import type { WatchHistory, WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.js';
-import { KvGenerator } from '../state/kv-generator.js';
-import { HubFixture } from './hub-kit.js';
+import { type Random, seededRandom } from '../../../server/lib/random.ts';
+import { WATCH_LIMITS, type WatchLimits } from '../../../server/watch/watch-limits.ts';
+import type { WatchOutput, WatchSpec } from '../../../server/watch/watch-output.ts';
+import type { WatchStream } from '../../../server/watch/watch-stream.ts';
+import type { WatchHistory, WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.ts';
+import { KvGenerator } from '../state/kv-generator.ts';
+import { HubFixture } from './hub-kit.ts';
 
 const KEYS = ['\0', 'a', 'a\0', 'a\xff', 'b', 'c', 'd', '\xff', '\xff\xff'];
 const ENDS = ['', '', '\0', 'b', 'c', 'c', '\xff', '\xff\xff'];

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { WatchHub } from '../../../server/watch/watch-hub.js';
-import { HeapAccount } from '../../../server/lib/heap-account.js';
-import type { WatchOutput } from '../../../server/watch/watch-output.js';
-import type { WatchStream } from '../../../server/watch/watch-stream.js';
-import { compact, del, put, txn } from '../state/commands.js';
-import { HubFixture, silentReader, spec } from './hub-kit.js';
+import { WatchHub } from '../../../server/watch/watch-hub.ts';
+import { HeapAccount } from '../../../server/lib/heap-account.ts';
+import type { WatchOutput } from '../../../server/watch/watch-output.ts';
+import type { WatchStream } from '../../../server/watch/watch-stream.ts';
+import { compact, del, put, txn } from '../state/commands.ts';
+import { HubFixture, silentReader, spec } from './hub-kit.ts';
 
 function read(stream: WatchStream): WatchOutput[] {
   const outputs: WatchOutput[] = [];

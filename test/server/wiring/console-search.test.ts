@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { SLICE_ITEMS } from '../../../server/member/sliced-scan.js';
-import { MEMBER } from '../../../server/state/model/caller.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { locksOfClient, searchLeases, searchLocks } from '../../../server/wiring/console-search.js';
-import { grant, revoke } from '../state/commands.js';
-import { acquire } from '../state/grant-commands.js';
+import { SLICE_ITEMS } from '../../../server/member/sliced-scan.ts';
+import { MEMBER } from '../../../server/state/model/caller.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { locksOfClient, searchLeases, searchLocks } from '../../../server/wiring/console-search.ts';
+import { grant, revoke } from '../state/commands.ts';
+import { acquire } from '../state/grant-commands.ts';
 
 const COUNT = 2 * SLICE_ITEMS + 1;
 const lockOf = (id: number): string => `mutex/${String(id).padStart(5, '0')}`;

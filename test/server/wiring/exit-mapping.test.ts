@@ -3,16 +3,16 @@
  * advice.
  */
 import { expect, test } from 'vitest';
-import { exitReasonForFatal, startFailure } from '../../../server/wiring/exit-mapping.js';
-import { InvariantError } from '../../../common/assert.js';
-import { diskFailure, loopFailure } from '../../../server/node/fatal.js';
-import { LostEntriesError } from '../../../server/raft/log.js';
-import { EngineError } from '../../../server/storage/engine/engine.js';
+import { exitReasonForFatal, startFailure } from '../../../server/wiring/exit-mapping.ts';
+import { InvariantError } from '../../../common/assert.ts';
+import { diskFailure, loopFailure } from '../../../server/node/fatal.ts';
+import { LostEntriesError } from '../../../server/raft/log.ts';
+import { EngineError } from '../../../server/storage/engine/engine.ts';
 import {
   CORRUPTION_ADVICE,
   DataDirectoryError,
   StorageCorruptionError,
-} from '../../../server/storage/storage-errors.js';
+} from '../../../server/storage/storage-errors.ts';
 
 const corrupt = new StorageCorruptionError('log entry 7 is corrupt', 7);
 const damaged = new EngineError('CORRUPTION', '/data/rocksdb/000004.log is damaged');

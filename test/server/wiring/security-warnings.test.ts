@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { ServerConfig } from '../../../server/config/config.js';
-import { openPeerPortAdvisories, securityWarnings } from '../../../server/wiring/diagnosis.js';
-import { parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
+import type { ServerConfig } from '../../../server/config/config.ts';
+import { openPeerPortAdvisories, securityWarnings } from '../../../server/wiring/diagnosis.ts';
+import { parseEndpointUrl } from '../../../server/lib/endpoint-url.ts';
 
 function warningsFor(url: string, hasUsers: boolean, requiresCallerCert = false): readonly string[] {
   const clientTls = { requiresCallerCert } as ServerConfig['clientTls'];

@@ -16,7 +16,7 @@ const library = <Handle>(definition: Library<Handle>): Library => definition;
 
 export const libraries: Record<string, () => Promise<Library>> = {
   async drizzle() {
-    const { db, accounts } = await import('./drizzle-setup.js');
+    const { db, accounts } = await import('./drizzle-setup.ts');
     const { eq, sql } = await import('drizzle-orm');
     return library<Pick<typeof db, 'execute' | 'update'>>({
       db,
@@ -32,7 +32,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
     });
   },
   async prisma() {
-    const { db } = await import('./prisma-setup.js');
+    const { db } = await import('./prisma-setup.ts');
     return library<Pick<typeof db, '$executeRaw' | 'accounts'>>({
       db,
       migrate: () => db.$executeRawUnsafe(postgresFenceSql),
@@ -43,7 +43,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
     });
   },
   async kysely() {
-    const { db } = await import('./kysely-setup.js');
+    const { db } = await import('./kysely-setup.ts');
     const { sql } = await import('kysely');
     return library<typeof db>({
       db,
@@ -55,7 +55,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
     });
   },
   async typeorm() {
-    const { db } = await import('./typeorm-setup.js');
+    const { db } = await import('./typeorm-setup.ts');
     return library<typeof db | typeof db.manager>({
       db,
       migrate: () => db.query(postgresFenceSql),
@@ -66,7 +66,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
     });
   },
   async postgresjs() {
-    const { db } = await import('./postgresjs-setup.js');
+    const { db } = await import('./postgresjs-setup.ts');
     return library<(strings: TemplateStringsArray, ...values: (string | number)[]) => PromiseLike<unknown>>({
       db,
       migrate: () => db.unsafe(postgresFenceSql),
@@ -77,7 +77,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
     });
   },
   async knex() {
-    const { db } = await import('./knex-setup.js');
+    const { db } = await import('./knex-setup.ts');
     return library<typeof db>({
       db,
       migrate: () => db.raw(postgresFenceSql),

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { connect, isLockLost } from 'quorate';
 import { fenced, fenceStatus } from 'quorate/fence';
-import { libraries } from './libraries.js';
+import { libraries } from './libraries.ts';
 
 const DEFAULT_POOL_SIZE = 10;
 const [name, endpoint] = process.argv.slice(2);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { nextSlice } from '../../../server/rpc/call/time-slices.js';
-import { drive } from '../../../testing/virtual/event-loop.js';
+import { nextSlice } from '../../../server/rpc/call/time-slices.ts';
+import { drive } from '../../../testing/virtual/event-loop.ts';
 
 it('the virtual event loop drains all microtasks between two steps', async () => {
   const seen: string[] = [];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SimProcess, WALL_START } from '../../../testing/virtual/process.js';
-import { VirtualTime } from '../../../testing/virtual/time.js';
+import { SimProcess, WALL_START } from '../../../testing/virtual/process.ts';
+import { VirtualTime } from '../../../testing/virtual/time.ts';
 
 function processOn(time: VirtualTime, rate = 1000): SimProcess {
   return new SimProcess(time, { ran: () => undefined }, { rate, start: 0 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { VirtualTime } from '../../../testing/virtual/time.js';
+import { VirtualTime } from '../../../testing/virtual/time.ts';
 
 function drain(time: VirtualTime): void {
   for (let event = time.take(); event !== undefined; event = time.take()) event();

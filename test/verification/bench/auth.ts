@@ -1,10 +1,10 @@
 /** The subject of the `auth` benchmark: a cluster with authentication. */
 import { Client, credentials } from '@grpc/grpc-js';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { Permission_Type } from '@quorate/proto/etcd/permission.js';
-import { callOn } from '../../server/rpc/call-on.js';
-import type { Contender } from './contender.js';
-import { startCluster } from './lineup.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { Permission_Type } from '../../../proto/gen/etcd/permission.ts';
+import { callOn } from '../../server/rpc/call-on.ts';
+import type { Contender } from './contender.ts';
+import { startCluster } from './lineup.ts';
 
 /** Number of roles of the benchmark user, like an employee in several teams with one key prefix each. */
 const ROLES = 20;

@@ -9,15 +9,15 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { PutRequest } from '@quorate/proto/etcd/kv.js';
-import { percentile, spreadOf } from '../../integration/e2e/figures.js';
-import { Cluster, ClusterMember, until } from '../../harness/cluster.js';
-import { planMembers, type Program, quorateMain } from '../../harness/etcd.js';
-import { mayRaisePriority, MEASURING_PRIORITY } from '../../harness/priority.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { fill } from '../../harness/fill.js';
-import { memoryOf } from './memory.js';
-import { aligned } from './report.js';
+import { PutRequest } from '../../../proto/gen/etcd/kv.ts';
+import { percentile, spreadOf } from '../../integration/e2e/figures.ts';
+import { Cluster, ClusterMember, until } from '../../harness/cluster.ts';
+import { planMembers, type Program, quorateMain } from '../../harness/etcd.ts';
+import { mayRaisePriority, MEASURING_PRIORITY } from '../../harness/priority.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { fill } from '../../harness/fill.ts';
+import { memoryOf } from './memory.ts';
+import { aligned } from './report.ts';
 
 const VALUE_BYTES = 10_000;
 /** A fixed rate gives both programs the same load, whatever their speed. */

@@ -3,7 +3,7 @@
  * event has its own message and frame, which is the most expensive case for the client.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { WatchResponse } from '../../../proto/gen/etcd/watch.ts';
 
 export interface CannedOptions {
   readonly streamsPerConnection: number;

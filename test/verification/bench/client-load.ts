@@ -5,9 +5,9 @@
  * Importing this file gives the parent's API; running it is the child process.
  */
 import { fileURLToPath } from 'node:url';
-import { percentile } from '../../integration/e2e/figures.js';
-import { openClient } from './clients.js';
-import type { Measurement, Run } from './compare.js';
+import { percentile } from '../../integration/e2e/figures.ts';
+import { openClient } from './clients.ts';
+import type { Measurement, Run } from './compare.ts';
 import {
   type BenchClient,
   type Counters,
@@ -15,8 +15,8 @@ import {
   type LockSettings,
   type Target,
   TTL_SECONDS,
-} from './contender.js';
-import { RemoteProcess, serve } from '../../harness/remote-process.js';
+} from './contender.ts';
+import { RemoteProcess, serve } from '../../harness/remote-process.ts';
 
 export interface Work {
   /**

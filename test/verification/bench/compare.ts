@@ -2,10 +2,10 @@
  * Applies the same loads to several contenders and reports their ratios. Rounds are short and alternate between the
  * contenders, so that background load affects all alike. Results are compared round by round.
  */
-import { type Spread, spreadOf } from '../../integration/e2e/figures.js';
-import type { Contender } from './contender.js';
-import { cpuMicrosOf } from './lineup.js';
-import { aligned } from './report.js';
+import { type Spread, spreadOf } from '../../integration/e2e/figures.ts';
+import type { Contender } from './contender.ts';
+import { cpuMicrosOf } from './lineup.ts';
+import { aligned } from './report.ts';
 
 export interface Measurement {
   readonly calls: number;

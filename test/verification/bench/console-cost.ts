@@ -1,11 +1,11 @@
 /** Compares the CPU time of each console screen and of a metrics scrape on two members, one with many unrelated keys. */
-import { connect, put } from '../../../client/index.js';
-import { allScreens } from '../../console/browser.js';
-import { type Demo, startDemo } from '../../console/demo.js';
-import { type ClusterMember, withCluster } from '../../harness/cluster.js';
-import { spreadOf } from '../../integration/e2e/figures.js';
-import { cpuTimeMs } from '../sim/runner/cpu-time.js';
-import { aligned } from './report.js';
+import { connect, put } from '../../../client/index.ts';
+import { allScreens } from '../../console/browser.ts';
+import { type Demo, startDemo } from '../../console/demo.ts';
+import { type ClusterMember, withCluster } from '../../harness/cluster.ts';
+import { spreadOf } from '../../integration/e2e/figures.ts';
+import { cpuTimeMs } from '../sim/runner/cpu-time.ts';
+import { aligned } from './report.ts';
 
 const TXN_PUTS = 125;
 const WRITERS = 8;

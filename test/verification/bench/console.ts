@@ -4,12 +4,12 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Browser } from 'playwright-core';
-import { type Client, connect } from '../../../client/index.js';
-import { allScreens, launch, open } from '../../console/browser.js';
-import { type Demo, startDemo } from '../../console/demo.js';
-import { spreadOf } from '../../integration/e2e/figures.js';
-import { withCluster } from '../../harness/cluster.js';
-import { aligned } from './report.js';
+import { type Client, connect } from '../../../client/index.ts';
+import { allScreens, launch, open } from '../../console/browser.ts';
+import { type Demo, startDemo } from '../../console/demo.ts';
+import { spreadOf } from '../../integration/e2e/figures.ts';
+import { withCluster } from '../../harness/cluster.ts';
+import { aligned } from './report.ts';
 
 const CALLERS = 64;
 /** Two refreshes of the overview. */

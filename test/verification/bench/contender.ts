@@ -1,6 +1,6 @@
 /** A system in a benchmark: its running servers, and the operations of its client. */
-import type { ConnectOptions } from '@quorate/client';
-import type { RunningProcess } from '../../harness/process.js';
+import type { ConnectOptions } from 'quorate';
+import type { RunningProcess } from '../../harness/process.ts';
 
 /** The default TTL of Quorate's locks. */
 export const TTL_SECONDS = 10;

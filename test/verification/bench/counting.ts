@@ -1,8 +1,8 @@
 /** Benchmarks the CPU time to record the metrics of one call. Every call pays it, even if metrics are never scraped. */
-import { systemClock } from '../../../server/lib/clock.js';
-import { HotPrefixes } from '../../../server/stats/hot-prefixes.js';
-import { CallStats } from '../../../server/stats/call-stats.js';
-import { spreadOf } from '../../integration/e2e/figures.js';
+import { systemClock } from '../../../server/lib/clock.ts';
+import { HotPrefixes } from '../../../server/stats/hot-prefixes.ts';
+import { CallStats } from '../../../server/stats/call-stats.ts';
+import { spreadOf } from '../../integration/e2e/figures.ts';
 
 const US_MAX = 0.3;
 const CALLS = 500_000;

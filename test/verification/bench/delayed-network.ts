@@ -8,8 +8,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
-import { RemoteProcess, serve } from '../../harness/remote-process.js';
-import { percentile } from '../../integration/e2e/figures.js';
+import { RemoteProcess, serve } from '../../harness/remote-process.ts';
+import { percentile } from '../../integration/e2e/figures.ts';
 
 type Request = { readonly kind: 'open'; readonly port: number } | { readonly kind: 'delay'; readonly oneWayMs: number };
 

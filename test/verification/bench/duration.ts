@@ -1,8 +1,8 @@
 /** Measures how late expiring locks end on three members with the default Raft timeouts, also after a leader's crash. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, createClient } from '@quorate/client';
-import { Cluster } from '../../harness/cluster.js';
-import { aligned } from './report.js';
+import { type Client, createClient } from 'quorate';
+import { Cluster } from '../../harness/cluster.ts';
+import { aligned } from './report.ts';
 
 const LATE_MS_MAX = 100;
 /** A failover loses the cluster time since its last advance, which is at most this old. */

@@ -1,9 +1,9 @@
 /** The benchmark's operations on etcd, through `etcd3` and etcd's Lock service. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { LockRequest, LockResponse } from '@quorate/proto/etcd/lock.js';
+import { LockRequest, LockResponse } from '../../../proto/gen/etcd/lock.ts';
 import { Etcd3, EtcdLockFailedError, type Lease } from 'etcd3';
-import { RawClient } from '../../harness/raw-client.js';
-import { type BenchClient, LOCK_RETRY_MS, type Target, TTL_SECONDS } from './contender.js';
+import { RawClient } from '../../harness/raw-client.ts';
+import { type BenchClient, LOCK_RETRY_MS, type Target, TTL_SECONDS } from './contender.ts';
 
 export function openEtcd({ endpoint }: Target): BenchClient {
   const client = new Etcd3({ hosts: endpoint });

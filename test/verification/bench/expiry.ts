@@ -6,9 +6,9 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect } from '@quorate/client';
-import { Cluster, until } from '../../harness/cluster.js';
-import { aligned } from './report.js';
+import { type Client, connect } from 'quorate';
+import { Cluster, until } from '../../harness/cluster.ts';
+import { aligned } from './report.ts';
 
 const CALLERS = 512;
 const WAIT_MS = 600_000;

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { aligned } from './report.js';
+import { aligned } from './report.ts';
 
 const root = join(import.meta.dirname, '../../..');
 /** The first seeds have the most faults at steps. */

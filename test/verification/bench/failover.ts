@@ -1,13 +1,13 @@
 /** The `failover` benchmark: the write gap after the leader fails, and the time from a holder's crash to the next grant. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { mannWhitneyZ, spreadOf } from '../../integration/e2e/figures.js';
-import { settleTimeoutMs, until } from '../../harness/cluster.js';
-import { ClientLoad } from './client-load.js';
-import { openClient, openSdkWriter, openWriter } from './clients.js';
-import { type Contender, type LockSettings, type Server, TTL_SECONDS } from './contender.js';
-import { invalidResult } from './lineup.js';
-import { aligned } from './report.js';
-import { PROBE_INTERVAL_MS, WriteProbe } from './write-probe.js';
+import { mannWhitneyZ, spreadOf } from '../../integration/e2e/figures.ts';
+import { settleTimeoutMs, until } from '../../harness/cluster.ts';
+import { ClientLoad } from './client-load.ts';
+import { openClient, openSdkWriter, openWriter } from './clients.ts';
+import { type Contender, type LockSettings, type Server, TTL_SECONDS } from './contender.ts';
+import { invalidResult } from './lineup.ts';
+import { aligned } from './report.ts';
+import { PROBE_INTERVAL_MS, WriteProbe } from './write-probe.ts';
 
 /** The durations of all rounds in ms, by row title. */
 type Samples = Map<string, readonly number[]>;

@@ -2,11 +2,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Client } from 'pg';
-import { postgresFenceSql } from '../../../client/integrations/fence/postgres-functions.js';
-import { startDatabase } from '../../client/integrations/fence/databases.js';
-import { percentile } from '../../integration/e2e/figures.js';
-import type { Schedule } from './compare.js';
-import { aligned } from './report.js';
+import { postgresFenceSql } from '../../../client/integrations/fence/postgres-functions.ts';
+import { startDatabase } from '../../client/integrations/fence/databases.ts';
+import { percentile } from '../../integration/e2e/figures.ts';
+import type { Schedule } from './compare.ts';
+import { aligned } from './report.ts';
 
 const PLAIN_CLAIM = `
   INSERT INTO fences AS mark VALUES ($1, $2)

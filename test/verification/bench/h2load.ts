@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { percentile } from '../../integration/e2e/figures.js';
+import { percentile } from '../../integration/e2e/figures.ts';
 
 const run = promisify(execFile);
 const outputBytesMax = 16 * 1024 * 1024;

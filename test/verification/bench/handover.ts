@@ -1,12 +1,12 @@
 /** Measures whether a client's unrelated waiters delay the handover of a lock to that client. */
 import { once } from 'node:events';
-import type { Client, Grant } from '@quorate/client';
-import { percentile, spreadOf } from '../../integration/e2e/figures.js';
-import { importSdk } from './clients.js';
-import type { Schedule } from './compare.js';
-import type { Contender } from './contender.js';
-import { invalidResult } from './lineup.js';
-import { verdict } from './report.js';
+import type { Client, Grant } from 'quorate';
+import { percentile, spreadOf } from '../../integration/e2e/figures.ts';
+import { importSdk } from './clients.ts';
+import type { Schedule } from './compare.ts';
+import type { Contender } from './contender.ts';
+import { invalidResult } from './lineup.ts';
+import { verdict } from './report.ts';
 
 const WAITERS = 5_000;
 const RATIO_MAX = 2;

@@ -3,10 +3,10 @@
  * With `--heap 128`, it keeps up to 1,700,000 puts of an existing key, 191,000 created and deleted keys, or 103,000 jobs
  * with an ID. About 70% of them are left after the compaction.
  */
-import { type Client, connect, put } from '@quorate/client';
+import { type Client, connect, put } from 'quorate';
 import { z } from 'zod';
-import { withCluster } from '../../harness/cluster.js';
-import { aligned } from './report.js';
+import { withCluster } from '../../harness/cluster.ts';
+import { aligned } from './report.ts';
 
 const BATCH = 100;
 const RATE = 10;

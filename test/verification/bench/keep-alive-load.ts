@@ -4,7 +4,7 @@
  */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { performance } from 'node:perf_hooks';
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../proto/gen/etcd/lease.ts';
 
 const frameHeaderBytes = 5;
 /** Maximum number of outstanding requests. The client sends more once `atOnceMin` slots are free. */

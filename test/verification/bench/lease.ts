@@ -7,15 +7,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials } from '@grpc/grpc-js';
-import { PutRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseGrantRequest, LeaseLeasesRequest, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.js';
-import { percentile, type Spread, spreadOf } from '../../integration/e2e/figures.js';
-import { Cluster, type ClusterMember, until } from '../../harness/cluster.js';
-import type { Program } from '../../harness/etcd.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { WatchClient } from '../../server/rpc/watch-client.js';
-import { runLoad } from './h2load.js';
-import { KeepAliveLoad, type KeepAliveResult } from './keep-alive-load.js';
+import { PutRequest } from '../../../proto/gen/etcd/kv.ts';
+import { LeaseGrantRequest, LeaseLeasesRequest, LeaseLeasesResponse } from '../../../proto/gen/etcd/lease.ts';
+import { percentile, type Spread, spreadOf } from '../../integration/e2e/figures.ts';
+import { Cluster, type ClusterMember, until } from '../../harness/cluster.ts';
+import type { Program } from '../../harness/etcd.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { WatchClient } from '../../server/rpc/watch-client.ts';
+import { runLoad } from './h2load.ts';
+import { KeepAliveLoad, type KeepAliveResult } from './keep-alive-load.ts';
 
 export interface LeaseOptions {
   readonly programs: readonly Program[];

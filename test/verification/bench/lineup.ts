@@ -3,11 +3,11 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Redis } from 'ioredis';
-import { Cluster, type ClusterOptions, until } from '../../harness/cluster.js';
-import { freePort } from '../../harness/ports.js';
-import { startProcess } from '../../harness/process.js';
-import type { Contender, Detour } from './contender.js';
-import { startZooKeeper } from './zookeeper.js';
+import { Cluster, type ClusterOptions, until } from '../../harness/cluster.ts';
+import { freePort } from '../../harness/ports.ts';
+import { startProcess } from '../../harness/process.ts';
+import type { Contender, Detour } from './contender.ts';
+import { startZooKeeper } from './zookeeper.ts';
 
 export const ENGINES = ['rocksdb', 'classic-level'] as const;
 export type System = (typeof ENGINES)[number] | 'etcd' | 'zookeeper' | 'redis';

@@ -1,10 +1,10 @@
 /** The parts `delayed` and `loopback` of the `lock` benchmark: four loads, with and without a delay on every link. */
-import { ClientLoad, type Work } from './client-load.js';
-import { compare, type Load, type Run, type Schedule } from './compare.js';
-import type { Contender } from './contender.js';
-import type { DelayedNetwork } from './delayed-network.js';
-import { invalidResult } from './lineup.js';
-import { BASELINE_TARGETS } from './lock.js';
+import { ClientLoad, type Work } from './client-load.ts';
+import { compare, type Load, type Run, type Schedule } from './compare.ts';
+import type { Contender } from './contender.ts';
+import type { DelayedNetwork } from './delayed-network.ts';
+import { invalidResult } from './lineup.ts';
+import { BASELINE_TARGETS } from './lock.ts';
 
 export interface LatencySchedule extends Schedule {
   /** Duration of the warm-up of each cluster. */

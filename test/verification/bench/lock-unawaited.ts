@@ -1,11 +1,11 @@
 /** The part `unawaited` of the `lock` benchmark: one client that does not wait for its releases, on delayed links. */
-import { ClientLoad, type Work } from './client-load.js';
-import { compare, type Load } from './compare.js';
-import type { Contender } from './contender.js';
-import type { DelayedNetwork } from './delayed-network.js';
-import { ENGINES } from './lineup.js';
-import { delayedRun, type LatencySchedule, roundTrips, variantsOf } from './lock-latency.js';
-import { BASELINE_TARGETS } from './lock.js';
+import { ClientLoad, type Work } from './client-load.ts';
+import { compare, type Load } from './compare.ts';
+import type { Contender } from './contender.ts';
+import type { DelayedNetwork } from './delayed-network.ts';
+import { ENGINES } from './lineup.ts';
+import { delayedRun, type LatencySchedule, roundTrips, variantsOf } from './lock-latency.ts';
+import { BASELINE_TARGETS } from './lock.ts';
 
 const DEFAULT: Work = { operation: 'request', clients: 1, callers: 1 };
 const UNAWAITED: Work = { ...DEFAULT, operation: 'request, unawaited release' };

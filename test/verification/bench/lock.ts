@@ -1,10 +1,10 @@
 /** The `lock` and `crash` benchmarks: lock throughput, and the time from a holder's crash to the next grant. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { percentile } from '../../integration/e2e/figures.js';
-import { ClientLoad, machineMs, type Work } from './client-load.js';
-import type { Load } from './compare.js';
-import type { Contender } from './contender.js';
-import { ENGINES, invalidResult } from './lineup.js';
+import { percentile } from '../../integration/e2e/figures.ts';
+import { ClientLoad, machineMs, type Work } from './client-load.ts';
+import type { Load } from './compare.ts';
+import type { Contender } from './contender.ts';
+import { ENGINES, invalidResult } from './lineup.ts';
 
 const CRASHES = 5;
 const CRASH_TTL_SECONDS = 2;

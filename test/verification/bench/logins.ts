@@ -6,11 +6,11 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Client, credentials } from '@grpc/grpc-js';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { createConfig, startServer } from '../../../server/index.js';
-import { callOn } from '../../server/rpc/call-on.js';
-import { RemoteProcess, serve } from '../../harness/remote-process.js';
-import { ANY_PORTS } from '../../harness/ports.js';
+import { AuthDefinition } from '../../../proto/gen/etcd/auth.ts';
+import { createConfig, startServer } from '../../../server/index.ts';
+import { callOn } from '../../server/rpc/call-on.ts';
+import { RemoteProcess, serve } from '../../harness/remote-process.ts';
+import { ANY_PORTS } from '../../harness/ports.ts';
 
 /** `other` is the baseline: calls without a password at the same rate, to show the delay that logins do not cause. */
 const kinds = { first: 'first logins', again: 'logins with a cached password', other: 'other calls' };

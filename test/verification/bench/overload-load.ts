@@ -8,9 +8,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Etcd3 } from 'etcd3';
 import { z } from 'zod';
-import { RemoteProcess, serve } from '../../harness/remote-process.js';
-import { importSdk } from './clients.js';
-import type { Target } from './contender.js';
+import { RemoteProcess, serve } from '../../harness/remote-process.ts';
+import { importSdk } from './clients.ts';
+import type { Target } from './contender.ts';
 
 export const OPERATIONS = ['lock', 'semaphore', 'once', 'put', 'add'] as const;
 export type Operation = (typeof OPERATIONS)[number];

@@ -3,10 +3,10 @@
  * succeed, the calls of other clients, and the recovery after the peak.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { percentile } from '../../integration/e2e/figures.js';
-import type { Contender } from './contender.js';
-import { type Bystanders, type FloodResult, type Operation, OverloadProcess } from './overload-load.js';
-import { aligned, verdict } from './report.js';
+import { percentile } from '../../integration/e2e/figures.ts';
+import type { Contender } from './contender.ts';
+import { type Bystanders, type FloodResult, type Operation, OverloadProcess } from './overload-load.ts';
+import { aligned, verdict } from './report.ts';
 
 export interface OverloadSettings {
   readonly operation: Operation;

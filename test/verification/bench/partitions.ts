@@ -1,11 +1,11 @@
 /** Counts the Raft log entries until workers that start together have equal shares. Each worker has its own client. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect, type Partition } from '@quorate/client';
-import { spreadOf } from '../../integration/e2e/figures.js';
-import { MemberClient } from '../../harness/cluster-client.js';
-import { until } from '../../harness/cluster.js';
-import type { Contender } from './contender.js';
-import { spreadText, verdictLine } from './recipes.js';
+import { connect, type Partition } from 'quorate';
+import { spreadOf } from '../../integration/e2e/figures.ts';
+import { MemberClient } from '../../harness/cluster-client.ts';
+import { until } from '../../harness/cluster.ts';
+import type { Contender } from './contender.ts';
+import { spreadText, verdictLine } from './recipes.ts';
 
 const PARTITIONS_PER_WORKER = 32;
 const ENTRIES_MAX = 5;

@@ -3,12 +3,12 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Pool } from 'pg';
-import { startDatabase } from '../../client/integrations/fence/databases.js';
-import { importSdk, REDIS_RELEASE } from './clients.js';
-import { type Contender, LOCK_RETRY_MS, TTL_SECONDS } from './contender.js';
-import { DelayedNetwork } from './delayed-network.js';
-import { SILENT } from './failures/application.js';
-import { aligned, verdict } from './report.js';
+import { startDatabase } from '../../client/integrations/fence/databases.ts';
+import { importSdk, REDIS_RELEASE } from './clients.ts';
+import { type Contender, LOCK_RETRY_MS, TTL_SECONDS } from './contender.ts';
+import { DelayedNetwork } from './delayed-network.ts';
+import { SILENT } from './failures/application.ts';
+import { aligned, verdict } from './report.ts';
 
 const CLIENTS = 8;
 const HOLD_MS = 10;
@@ -47,8 +47,6 @@ export async function runPopularLock(
   hasPostgres: boolean,
   settings: Settings,
 ): Promise<void> {
-  // tsx enables source maps, which would make each timeout more expensive than in an application.
-  process.setSourceMapsEnabled(false);
   const postgres = hasPostgres ? await startDatabase('postgres') : undefined;
   const network = new DelayedNetwork();
   const systems = contenders.map(systemOf);

@@ -2,11 +2,11 @@
  * Benchmarks the work queue. Each of 64 callers adds a job and then completes one, so the depth of the queue stays
  * constant. All clients run in this process, and the loads take turns in every round.
  */
-import { connect, type Job } from '@quorate/client';
+import { connect, type Job } from 'quorate';
 import { z } from 'zod';
-import type { Schedule } from './compare.js';
-import type { BenchQueue, Contender } from './contender.js';
-import { invalidResult } from './lineup.js';
+import type { Schedule } from './compare.ts';
+import type { BenchQueue, Contender } from './contender.ts';
+import { invalidResult } from './lineup.ts';
 import {
   CALLERS,
   loadOf,
@@ -17,8 +17,8 @@ import {
   spreadText,
   VALUE,
   verdictLine,
-} from './recipes.js';
-import { openZooKeeperQueue } from './zookeeper-client.js';
+} from './recipes.ts';
+import { openZooKeeperQueue } from './zookeeper-client.ts';
 
 const SHALLOW_DEPTH = 1_000;
 const DEPTH_FACTOR_MAX = 1.5;

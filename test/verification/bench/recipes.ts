@@ -3,11 +3,11 @@
  * this process has 64 callers, and the loads take turns in every round.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect, type KeyValue } from '@quorate/client';
-import { type Spread, spreadOf } from '../../integration/e2e/figures.js';
-import type { Schedule } from './compare.js';
-import type { Contender } from './contender.js';
-import { aligned } from './report.js';
+import { type Client, connect, type KeyValue } from 'quorate';
+import { type Spread, spreadOf } from '../../integration/e2e/figures.ts';
+import type { Schedule } from './compare.ts';
+import type { Contender } from './contender.ts';
+import { aligned } from './report.ts';
 
 export const CALLERS = 64;
 /** As long as the values of a counter, so that the loads write equally much. */

@@ -3,8 +3,8 @@
  * this file gives the parent's API; running it is the child process.
  */
 import { fileURLToPath } from 'node:url';
-import { RemoteProcess, serve } from '../../harness/remote-process.js';
-import { type Arrivals, type AudienceOptions, type Received, WatchAudience } from './watch-audience.js';
+import { RemoteProcess, serve } from '../../harness/remote-process.ts';
+import { type Arrivals, type AudienceOptions, type Received, WatchAudience } from './watch-audience.ts';
 
 type Request =
   | { readonly kind: 'open'; readonly options: AudienceOptions }

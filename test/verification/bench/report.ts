@@ -1,7 +1,7 @@
 /** Formats benchmark results as text tables: one row per load, the programs side by side, and their ratio. */
-import type { Program } from '../../harness/etcd.js';
-import type { LeaseFigure } from './lease.js';
-import type { WatchFigure } from './watch.js';
+import type { Program } from '../../harness/etcd.ts';
+import type { LeaseFigure } from './lease.ts';
+import type { WatchFigure } from './watch.ts';
 
 /** Formats two tables: event throughput per load, then delivery delay and idle watcher cost per program. */
 export function watchTablesOf(figures: readonly WatchFigure[]): string {

@@ -3,13 +3,13 @@
  * members were all killed accepts a write. Both programs use the same disk, in alternating rounds.
  */
 import { join } from 'node:path';
-import { PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { spreadOf } from '../../integration/e2e/figures.js';
-import { Cluster, until } from '../../harness/cluster.js';
-import type { Program } from '../../harness/etcd.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { fill, keyOf } from '../../harness/fill.js';
-import { aligned } from './report.js';
+import { PutRequest, RangeRequest } from '../../../proto/gen/etcd/kv.ts';
+import { spreadOf } from '../../integration/e2e/figures.ts';
+import { Cluster, until } from '../../harness/cluster.ts';
+import type { Program } from '../../harness/etcd.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { fill, keyOf } from '../../harness/fill.ts';
+import { aligned } from './report.ts';
 
 /** The bundled command, as the package installs it. */
 const COMMAND = join(import.meta.dirname, '../../../dist/server/quorate.cjs');

@@ -3,12 +3,12 @@
  * the time until the client has decoded every key, and the growth of the member's resident memory.
  */
 import { credentials } from '@grpc/grpc-js';
-import { KVClient, RangeRequest, type RangeResponse, type RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
-import { spreadOf } from '../../integration/e2e/figures.js';
-import { Cluster } from '../../harness/cluster.js';
-import { fill } from '../../harness/fill.js';
-import { memoryOf } from './memory.js';
-import { aligned } from './report.js';
+import { KVClient, RangeRequest, type RangeResponse, type RangeStreamResponse } from '../../../proto/gen/etcd/kv.ts';
+import { spreadOf } from '../../integration/e2e/figures.ts';
+import { Cluster } from '../../harness/cluster.ts';
+import { fill } from '../../harness/fill.ts';
+import { memoryOf } from './memory.ts';
+import { aligned } from './report.ts';
 
 const VALUE_BYTES = 100;
 const MB = 1_000_000;

@@ -1,6 +1,6 @@
 /** The loads of the `sdk`, `tls` and `auth` benchmarks: one client sends puts or linearizable gets to the leader. */
-import { ClientLoad } from './client-load.js';
-import type { Load } from './compare.js';
+import { ClientLoad } from './client-load.ts';
+import type { Load } from './compare.ts';
 
 export interface KeyLoads {
   readonly operations: readonly ('put' | 'get')[];

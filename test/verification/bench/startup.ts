@@ -4,10 +4,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Cluster } from '../../harness/cluster.js';
-import { installPackage, pack, packClient } from '../../harness/package.js';
-import { spreadOf } from '../../integration/e2e/figures.js';
-import { aligned, verdict } from './report.js';
+import { Cluster } from '../../harness/cluster.ts';
+import { installPackage, pack, packClient } from '../../harness/package.ts';
+import { spreadOf } from '../../integration/e2e/figures.ts';
+import { aligned, verdict } from './report.ts';
 
 const run = promisify(execFile);
 const ETCD3 = 'etcd3@1.1.2';

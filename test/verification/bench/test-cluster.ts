@@ -5,11 +5,11 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { PutRequest } from '@quorate/proto/etcd/kv.js';
-import { spreadOf } from '../../integration/e2e/figures.js';
-import { Cluster, until } from '../../harness/cluster.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { aligned } from './report.js';
+import { PutRequest } from '../../../proto/gen/etcd/kv.ts';
+import { spreadOf } from '../../integration/e2e/figures.ts';
+import { Cluster, until } from '../../harness/cluster.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { aligned } from './report.ts';
 
 const root = join(import.meta.dirname, '../../..');
 const PUT = PutRequest.encode(PutRequest.fromPartial({ key: Buffer.from('k') })).finish();

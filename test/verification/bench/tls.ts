@@ -1,10 +1,10 @@
 /** The subject of the `tls` benchmark: a cluster that uses mutual TLS on its client and peer ports. */
-import { Authority } from '../../harness/certificates.js';
-import type { MemberSpec } from '../../harness/etcd.js';
-import { freePort } from '../../harness/ports.js';
-import { secureArgs } from '../../harness/secure-members.js';
-import type { Contender } from './contender.js';
-import { startCluster } from './lineup.js';
+import { Authority } from '../../harness/certificates.ts';
+import type { MemberSpec } from '../../harness/etcd.ts';
+import { freePort } from '../../harness/ports.ts';
+import { secureArgs } from '../../harness/secure-members.ts';
+import type { Contender } from './contender.ts';
+import { startCluster } from './lineup.ts';
 
 export async function startWithTls(nodeArgs: readonly string[]): Promise<Contender> {
   const authority = new Authority();

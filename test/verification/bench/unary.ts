@@ -5,13 +5,13 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PutRequest, RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
-import { RawClient } from '../../harness/raw-client.js';
-import type { Load, Run } from './compare.js';
-import type { Contender } from './contender.js';
-import { invalidResult } from './lineup.js';
-import { runLoad } from './h2load.js';
-import type { KeyLoads } from './sdk.js';
+import { PutRequest, RangeRequest, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import type { Load, Run } from './compare.ts';
+import type { Contender } from './contender.ts';
+import { invalidResult } from './lineup.ts';
+import { runLoad } from './h2load.ts';
+import type { KeyLoads } from './sdk.ts';
 
 type Operation = KeyLoads['operations'][number];
 

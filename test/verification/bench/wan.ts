@@ -5,11 +5,11 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect } from '@quorate/client';
-import { spreadOf } from '../../integration/e2e/figures.js';
-import { Cluster, type ClusterMember, until } from '../../harness/cluster.js';
-import { DelayedLinks } from '../../harness/delayed-links.js';
-import { aligned } from './report.js';
+import { type Client, connect } from 'quorate';
+import { spreadOf } from '../../integration/e2e/figures.ts';
+import { Cluster, type ClusterMember, until } from '../../harness/cluster.ts';
+import { DelayedLinks } from '../../harness/delayed-links.ts';
+import { aligned } from './report.ts';
 
 export const ROUND_TRIP_MS = 40;
 const MEBIBYTE = 1024 * 1024;

@@ -2,9 +2,9 @@
  * The watch client of the benchmark, with many watchers per stream and many streams per connection. Every watcher must
  * receive every revision exactly once and in order; otherwise the benchmark fails.
  */
-import { WatchCreateRequest, WatchRequest } from '@quorate/proto/etcd/watch.js';
-import { GrpcConnection } from './grpc-connection.js';
-import { WatchScan } from './watch-scan.js';
+import { WatchCreateRequest, WatchRequest } from '../../../proto/gen/etcd/watch.ts';
+import { GrpcConnection } from './grpc-connection.ts';
+import { WatchScan } from './watch-scan.ts';
 
 export interface AudienceOptions {
   /** host:port */

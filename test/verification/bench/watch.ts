@@ -5,14 +5,14 @@
  */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { PutRequest, PutResponse } from '@quorate/proto/etcd/kv.js';
-import { percentile, spreadOf } from '../../integration/e2e/figures.js';
-import { Cluster } from '../../harness/cluster.js';
-import type { Program } from '../../harness/etcd.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { CannedMember } from './canned-member.js';
-import { RemoteAudience } from './remote-audience.js';
-import { nowMs } from './watch-audience.js';
+import { PutRequest, PutResponse } from '../../../proto/gen/etcd/kv.ts';
+import { percentile, spreadOf } from '../../integration/e2e/figures.ts';
+import { Cluster } from '../../harness/cluster.ts';
+import type { Program } from '../../harness/etcd.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { CannedMember } from './canned-member.ts';
+import { RemoteAudience } from './remote-audience.ts';
+import { nowMs } from './watch-audience.ts';
 
 export interface WatchOptions {
   readonly programs: readonly Program[];

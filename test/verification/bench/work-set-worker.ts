@@ -1,9 +1,9 @@
 /** A child process that is one worker of the work set. Times are from `monotonicMs`, which all processes share. */
 import { once } from 'node:events';
-import { type Client, connect, type WorkItem, workSet } from '@quorate/client';
+import { type Client, connect, type WorkItem, workSet } from 'quorate';
 import { z } from 'zod';
-import { monotonicMs } from '../../harness/monotonic.js';
-import { serve } from '../../harness/remote-process.js';
+import { monotonicMs } from '../../harness/monotonic.ts';
+import { serve } from '../../harness/remote-process.ts';
 
 export type WorkerRequest =
   | { readonly kind: 'connect'; readonly endpoints: readonly string[]; readonly namespace: string }
@@ -17,8 +17,6 @@ export interface WorkerCounts {
   readonly cpuMs: number;
 }
 
-// tsx enables source maps, which would make the client's errors more expensive than in an application.
-process.setSourceMapsEnabled(false);
 // Only a regular exit writes a CPU profile.
 process.once('SIGTERM', () => process.exit());
 

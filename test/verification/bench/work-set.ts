@@ -2,15 +2,15 @@
 import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect, put } from '@quorate/client';
-import { until } from '../../harness/cluster.js';
-import { monotonicMs } from '../../harness/monotonic.js';
-import { RemoteProcess } from '../../harness/remote-process.js';
-import { percentile, spreadOf } from '../../integration/e2e/figures.js';
-import type { Contender } from './contender.js';
-import { cpuMicrosOf, invalidResult } from './lineup.js';
-import { aligned, verdict } from './report.js';
-import type { WorkerCounts, WorkerRequest } from './work-set-worker.js';
+import { type Client, connect, put } from 'quorate';
+import { until } from '../../harness/cluster.ts';
+import { monotonicMs } from '../../harness/monotonic.ts';
+import { RemoteProcess } from '../../harness/remote-process.ts';
+import { percentile, spreadOf } from '../../integration/e2e/figures.ts';
+import type { Contender } from './contender.ts';
+import { cpuMicrosOf, invalidResult } from './lineup.ts';
+import { aligned, verdict } from './report.ts';
+import type { WorkerCounts, WorkerRequest } from './work-set-worker.ts';
 
 export interface WorkSetSettings {
   readonly items: number;

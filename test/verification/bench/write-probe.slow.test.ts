@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { WriteProbe } from './write-probe.js';
+import { WriteProbe } from './write-probe.ts';
 
 it.each([
   ['hang', () => new Promise<void>(() => undefined)],

@@ -2,7 +2,7 @@
  * Measures how long a cluster acknowledges no write. The probe sends writes at a fixed rate without waiting for earlier
  * ones, so a lost request or a client's timeout cannot lengthen the gap.
  */
-import type { Writer } from './contender.js';
+import type { Writer } from './contender.ts';
 
 export const PROBE_INTERVAL_MS = 10;
 /** A cluster serves once it has acknowledged this many new writes. */

@@ -1,7 +1,7 @@
 /** The benchmark's operations on ZooKeeper, through `node-zookeeper-client`. */
 import { once } from 'node:events';
 import zookeeper, { type Client, type Option, type Stat } from 'node-zookeeper-client';
-import type { BenchClient, BenchQueue, Target, Writer } from './contender.js';
+import type { BenchClient, BenchQueue, Target, Writer } from './contender.ts';
 
 /** The longest random pause between a writer's connection attempts. The library's default of 1 s would add to a gap. */
 const RECONNECT_MS_MAX = 20;

@@ -6,10 +6,10 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { until } from '../../harness/cluster.js';
-import { freePort } from '../../harness/ports.js';
-import { startProcess } from '../../harness/process.js';
-import type { Contender, Detour } from './contender.js';
+import { until } from '../../harness/cluster.ts';
+import { freePort } from '../../harness/ports.ts';
+import { startProcess } from '../../harness/process.ts';
+import type { Contender, Detour } from './contender.ts';
 
 const JAR = '/usr/share/java/zookeeper.jar';
 const START_MS_MAX = 120_000;

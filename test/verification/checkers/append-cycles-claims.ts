@@ -1,8 +1,8 @@
 /** What one transaction observed of one key, with its own appends separated from those of other transactions. */
-import { describeList, describeRecord } from './append-cycles-describe.js';
-import type { Findings } from './append-cycles-findings.js';
-import { type ReadOp, type Seen, sharedLength } from './append-cycles-seen.js';
-import type { AppendRecord } from './append-op.js';
+import { describeList, describeRecord } from './append-cycles-describe.ts';
+import type { Findings } from './append-cycles-findings.ts';
+import { type ReadOp, type Seen, sharedLength } from './append-cycles-seen.ts';
+import type { AppendRecord } from './append-op.ts';
 
 export interface Claim {
   readonly record: AppendRecord;

@@ -1,5 +1,5 @@
 /** Formats list-append transactions for violation messages: `client 1 (0-10 ms): r x [1 2], a x 3`. */
-import type { AppendOp, AppendRecord } from './append-op.js';
+import type { AppendOp, AppendRecord } from './append-op.ts';
 
 const elementsMax = 8;
 

@@ -3,8 +3,8 @@
  * anomaly is detectable from the history alone, and returns the modified history, or undefined if there is no such
  * position.
  */
-import type { Random } from '../../../server/lib/random.js';
-import type { AppendOp, AppendRecord } from './append-op.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { AppendOp, AppendRecord } from './append-op.ts';
 
 export type History = readonly AppendRecord[];
 

@@ -1,6 +1,6 @@
 /** Generates valid list-append histories: a serial store runs each transaction between its invocation and response. */
-import type { Random } from '../../../server/lib/random.js';
-import type { AppendOp, AppendRecord } from './append-op.js';
+import type { Random } from '../../../server/lib/random.ts';
+import type { AppendOp, AppendRecord } from './append-op.ts';
 
 export interface Shape {
   readonly records: number;

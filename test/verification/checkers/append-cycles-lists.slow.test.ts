@@ -1,5 +1,5 @@
 /** Anomalies within a single list or a single transaction. */
-import { describePairs } from './append-cycles-notation.js';
+import { describePairs } from './append-cycles-notation.ts';
 
 describePairs('unexpected elements', [
   {

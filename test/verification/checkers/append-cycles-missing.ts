@@ -1,10 +1,10 @@
 /** Detects lost appends and partial writes: elements missing from a read that began after they were known to exist. */
-import type { Claim } from './append-cycles-claims.js';
-import { describeRecord } from './append-cycles-describe.js';
-import type { Findings } from './append-cycles-findings.js';
-import type { KeyOrder } from './append-cycles-orders.js';
-import type { Seen } from './append-cycles-seen.js';
-import type { AppendRecord } from './append-op.js';
+import type { Claim } from './append-cycles-claims.ts';
+import { describeRecord } from './append-cycles-describe.ts';
+import type { Findings } from './append-cycles-findings.ts';
+import type { KeyOrder } from './append-cycles-orders.ts';
+import type { Seen } from './append-cycles-seen.ts';
+import type { AppendRecord } from './append-op.ts';
 
 /** Reports missing appends, and returns the orders without them so that they do not also cause a cycle. */
 export function withoutMissing(

@@ -1,5 +1,5 @@
 /** A brute-force reference for `checkAppendCycles`: searches for a serial order that explains a list-append history. */
-import type { AppendRecord } from './append-op.js';
+import type { AppendRecord } from './append-op.ts';
 
 /** Tries every order, with and without each indeterminate transaction. Only feasible for a handful of transactions. */
 export function hasSomeOrder(records: readonly AppendRecord[]): boolean {

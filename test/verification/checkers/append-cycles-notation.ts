@@ -5,8 +5,8 @@
  *   c2 5-20 unknown  r x [], a x 2
  */
 import { describe, expect, test } from 'vitest';
-import { checkAppendCycles } from './append-cycles.js';
-import type { AppendOp, AppendRecord } from './append-op.js';
+import { checkAppendCycles } from './append-cycles.ts';
+import type { AppendOp, AppendRecord } from './append-op.ts';
 
 /** An invalid history and a similar valid one. `bad` and `good` are their test titles. */
 export interface Pair {

@@ -1,5 +1,5 @@
 /** Dependency cycles: sets of transactions that have no serial order. */
-import { describePairs } from './append-cycles-notation.js';
+import { describePairs } from './append-cycles-notation.ts';
 
 describePairs('cycles of dependencies', [
   {

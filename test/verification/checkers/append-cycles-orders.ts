@@ -2,11 +2,11 @@
  * The version order of one key: the longest list that was read, followed by that reader's own appends. Every other read
  * must be a prefix of it. Committed appends that it lacks can only come later.
  */
-import type { Claim } from './append-cycles-claims.js';
-import { describeList, describeRecord } from './append-cycles-describe.js';
-import type { Findings } from './append-cycles-findings.js';
-import { type Seen, sharedLength } from './append-cycles-seen.js';
-import type { AppendRecord } from './append-op.js';
+import type { Claim } from './append-cycles-claims.ts';
+import { describeList, describeRecord } from './append-cycles-describe.ts';
+import type { Findings } from './append-cycles-findings.ts';
+import { type Seen, sharedLength } from './append-cycles-seen.ts';
+import type { AppendRecord } from './append-op.ts';
 
 export interface KeyOrder {
   readonly key: string;

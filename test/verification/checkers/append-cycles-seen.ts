@@ -2,9 +2,9 @@
  * Maps each element to the transaction that appended it, and infers which transactions committed: the successful ones,
  * and each indeterminate one whose element a committed transaction has read.
  */
-import { describeList, describeRecord } from './append-cycles-describe.js';
-import type { Findings } from './append-cycles-findings.js';
-import type { AppendOp, AppendRecord } from './append-op.js';
+import { describeList, describeRecord } from './append-cycles-describe.ts';
+import type { Findings } from './append-cycles-findings.ts';
+import type { AppendOp, AppendRecord } from './append-op.ts';
 
 export interface Appended {
   readonly record: AppendRecord;

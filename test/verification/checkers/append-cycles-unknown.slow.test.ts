@@ -1,5 +1,5 @@
 /** Lost appends, and transactions with an indeterminate outcome. */
-import { describePairs } from './append-cycles-notation.js';
+import { describePairs } from './append-cycles-notation.ts';
 
 describePairs('appends that are missing', [
   {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import { runs } from '../../harness/seed.js';
-import { checkAppendCycles } from './append-cycles.js';
-import { generatedHistory } from './append-cycles-generated.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { runs } from '../../harness/seed.ts';
+import { checkAppendCycles } from './append-cycles.ts';
+import { generatedHistory } from './append-cycles-generated.ts';
 
 const records = runs({ always: 10_000, nightly: 100_000 });
 

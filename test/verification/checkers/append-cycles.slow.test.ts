@@ -1,12 +1,12 @@
 /** Tests the checker on random histories: valid ones, and ones with an injected anomaly. */
 import { expect, test } from 'vitest';
-import { type Random, seededRandom } from '../../../server/lib/random.js';
-import { hasSomeOrder } from './append-cycles-naive.js';
-import { checkAppendCycles } from './append-cycles.js';
-import { faults, type History } from './append-cycles-faults.js';
-import { generatedHistory, type Shape } from './append-cycles-generated.js';
-import type { AppendOp } from './append-op.js';
-import { runs } from '../../harness/seed.js';
+import { type Random, seededRandom } from '../../../server/lib/random.ts';
+import { hasSomeOrder } from './append-cycles-naive.ts';
+import { checkAppendCycles } from './append-cycles.ts';
+import { faults, type History } from './append-cycles-faults.ts';
+import { generatedHistory, type Shape } from './append-cycles-generated.ts';
+import type { AppendOp } from './append-op.ts';
+import { runs } from '../../harness/seed.ts';
 
 const VALID_HISTORIES = runs({ always: 200, nightly: 500 });
 const FAULTY_HISTORIES = runs({ always: 30, nightly: 100 });

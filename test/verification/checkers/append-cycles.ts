@@ -3,16 +3,16 @@
  * are unique, so the lists reveal the dependencies between transactions, and a dependency cycle is an anomaly. The
  * anomaly names (G0, G1c, G-single, G2) are Adya's.
  */
-import { type Claim, claimsOf } from './append-cycles-claims.js';
-import { describeRecord } from './append-cycles-describe.js';
-import { Findings } from './append-cycles-findings.js';
-import { withoutMissing } from './append-cycles-missing.js';
-import { ordersOf } from './append-cycles-orders.js';
-import { analyzeReads } from './append-cycles-seen.js';
-import type { Edge } from './append-graph.js';
-import { type Cycle, shortCycles } from './append-graph-cycles.js';
-import { graphOf } from './append-graph-edges.js';
-import type { AppendRecord } from './append-op.js';
+import { type Claim, claimsOf } from './append-cycles-claims.ts';
+import { describeRecord } from './append-cycles-describe.ts';
+import { Findings } from './append-cycles-findings.ts';
+import { withoutMissing } from './append-cycles-missing.ts';
+import { ordersOf } from './append-cycles-orders.ts';
+import { analyzeReads } from './append-cycles-seen.ts';
+import type { Edge } from './append-graph.ts';
+import { type Cycle, shortCycles } from './append-graph-cycles.ts';
+import { graphOf } from './append-graph-edges.ts';
+import type { AppendRecord } from './append-op.ts';
 
 /** The description of a cycle is truncated to this many characters. */
 const cycleTextMax = 4_000;

@@ -2,7 +2,7 @@
  * Finds one short cycle in each strongly connected component, most severe anomaly first: write cycles before cycles
  * with reads, and pure dependency cycles before cycles that need real-time edges.
  */
-import { cyclicParts, type Edge, type EdgeKind, type Graph } from './append-graph.js';
+import { cyclicParts, type Edge, type EdgeKind, type Graph } from './append-graph.ts';
 
 export type Cycle = readonly Edge[];
 

@@ -2,10 +2,10 @@
  * Builds the dependency graph of a list-append history. Node n is the n-th committed transaction. Later nodes are
  * auxiliary.
  */
-import { Graph } from './append-graph.js';
-import type { KeyOrder } from './append-cycles-orders.js';
-import type { Seen } from './append-cycles-seen.js';
-import type { AppendRecord } from './append-op.js';
+import { Graph } from './append-graph.ts';
+import type { KeyOrder } from './append-cycles-orders.ts';
+import type { Seen } from './append-cycles-seen.ts';
+import type { AppendRecord } from './append-op.ts';
 
 export function graphOf({ appended, happened }: Seen, orders: readonly KeyOrder[]): Graph {
   const graph = new Graph();

@@ -1,8 +1,8 @@
 /**
  * Builds the transaction of the list-append workload, which succeeds only if every list is unchanged since its read.
  */
-import { encodeList } from './append-op.js';
-import type { Txn } from './operation.js';
+import { encodeList } from './append-op.ts';
+import type { Txn } from './operation.ts';
 
 export interface SeenList {
   readonly key: string;

@@ -1,10 +1,10 @@
 /** Runs all checkers that apply to a key-value history. */
-import { checkAppendCycles } from './append-cycles.js';
-import type { AppendRecord } from './append-op.js';
-import type { FinalHistory } from './final-history.js';
-import { checkLinearizability } from './linearizable.js';
-import type { Operation } from './operation.js';
-import { checkRevisionOrder } from './revision-order.js';
+import { checkAppendCycles } from './append-cycles.ts';
+import type { AppendRecord } from './append-op.ts';
+import type { FinalHistory } from './final-history.ts';
+import { checkLinearizability } from './linearizable.ts';
+import type { Operation } from './operation.ts';
+import { checkRevisionOrder } from './revision-order.ts';
 
 export interface HistoryViolation {
   readonly checker: 'revision order' | 'linearizability' | 'append cycles';

@@ -3,11 +3,11 @@
  * Once a response has shown that a revision is compacted, no later request may read it. A COMPACTED error also requires
  * a compact call that reached that revision.
  */
-import { describeOperation } from './describe.js';
-import { firstIndex } from './kv-spec.js';
-import type { Operation } from './operation.js';
-import { type Answered, isAnswered, isSerializable, rangeReadsOf } from './operation-facts.js';
-import type { Floors, Placed } from './real-time.js';
+import { describeOperation } from './describe.ts';
+import { firstIndex } from './kv-spec.ts';
+import type { Operation } from './operation.ts';
+import { type Answered, isAnswered, isSerializable, rangeReadsOf } from './operation-facts.ts';
+import type { Floors, Placed } from './real-time.ts';
 
 /** A compaction to `revision`, requested or confirmed at `atMs` by the operation `by`. */
 interface Bound {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { checkCronLiveness } from './cron-liveness.js';
-import { checkSchedule, type CronContext } from './cron-checker.js';
-import type { CronStart, CronWrite } from './cron-record.js';
-import { cronHistoryFrom } from './cron-history.js';
+import { checkCronLiveness } from './cron-liveness.ts';
+import { checkSchedule, type CronContext } from './cron-checker.ts';
+import type { CronStart, CronWrite } from './cron-record.ts';
+import { cronHistoryFrom } from './cron-history.ts';
 
 const START = Date.UTC(2020, 0, 1);
 const slotAt = (second: number): string => new Date(START + second * 1_000).toISOString();

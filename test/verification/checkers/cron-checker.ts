@@ -2,7 +2,7 @@
  * Checks a schedule's guarantees against its records in the log and the jobs that started. Each slot (a scheduled run
  * time) runs once, in order, on time and under the rule in force, and no slot is dropped without a reason.
  */
-import type { CronStart } from './cron-record.js';
+import type { CronStart } from './cron-record.ts';
 import {
   type CronAttempt,
   type CronClaim,
@@ -13,7 +13,7 @@ import {
   lastRunClaim,
   nextNamed,
   nextSlot,
-} from './cron-history.js';
+} from './cron-history.ts';
 
 export interface CronViolation {
   readonly checker: 'cron-once' | 'cron-order' | 'cron-overlap' | 'cron-claim' | 'cron-given-up';

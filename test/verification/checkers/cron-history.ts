@@ -2,7 +2,7 @@
  * Reconstructs a schedule's history from its keys in the committed log: the rules in force, the claims, and their
  * results. It supports only rules that restrict the seconds field, which are the same in every time zone.
  */
-import type { CronWrite } from './cron-record.js';
+import type { CronWrite } from './cron-record.ts';
 
 export interface CronSpec {
   readonly rule: string;

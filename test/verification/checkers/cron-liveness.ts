@@ -1,9 +1,9 @@
 /**
  * The liveness check for cron: in a fault-free period, due, late and retried slots are claimed promptly, and jobs run.
  */
-import type { FaultFreePeriod, CronInstance, CronStart } from './cron-record.js';
-import { text } from './cron-checker.js';
-import { type CronClaim, type CronSpec, type CronHistory, lastRunClaim, nextSlot } from './cron-history.js';
+import type { FaultFreePeriod, CronInstance, CronStart } from './cron-record.ts';
+import { text } from './cron-checker.ts';
+import { type CronClaim, type CronSpec, type CronHistory, lastRunClaim, nextSlot } from './cron-history.ts';
 
 /** How long the run of a dead instance can block other runs: its lease's lifetime on the slowest clock. */
 const DEAD_MS = 14_500;

@@ -3,8 +3,8 @@
  * rose by two was put twice. The replay uses these demands to prune its guesses: each open demand needs enough
  * remaining calls and unexplained revisions.
  */
-import type { KeyFacts, Revisions, Stay } from './key-facts.js';
-import type { KvSpec } from './kv-spec.js';
+import type { KeyFacts, Revisions, Stay } from './key-facts.ts';
+import type { KvSpec } from './kv-spec.ts';
 
 export interface Demand {
   readonly key: string;

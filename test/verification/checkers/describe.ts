@@ -1,7 +1,7 @@
 /** Formats operations as single lines for violation messages. */
-import { finalClient } from './final-history.js';
-import { logClient } from './lease-ends.js';
-import type { Answer, Compare, KeyValue, Operation, Outcome, TxnOp } from './operation.js';
+import { finalClient } from './final-history.ts';
+import { logClient } from './lease-ends.ts';
+import type { Answer, Compare, KeyValue, Operation, Outcome, TxnOp } from './operation.ts';
 
 const lengthMax = 300;
 

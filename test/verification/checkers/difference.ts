@@ -1,6 +1,6 @@
 /** Compares an actual response with the model's response. */
-import { describeKeyValue } from './describe.js';
-import type { Answer, KeyValue, RangeAnswer } from './operation.js';
+import { describeKeyValue } from './describe.ts';
+import type { Answer, KeyValue, RangeAnswer } from './operation.ts';
 
 /** Describes the first difference, or returns undefined if the responses are equal. */
 export function differenceOf(actual: Answer, expected: Answer): string | undefined {

@@ -2,7 +2,7 @@
  * The contents of one member's store, read at the end of a run after all activity has stopped. They resolve
  * indeterminate calls, and expose a member that lost a write or holds a value that no client wrote.
  */
-import type { KeyValue, Operation } from './operation.js';
+import type { KeyValue, Operation } from './operation.ts';
 
 export interface FinalHistory {
   /** The store revision of the member. */

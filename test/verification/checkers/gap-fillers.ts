@@ -2,12 +2,12 @@
  * Finds the indeterminate calls that could have created a gap: a revision with no known writer and no observed value. A
  * candidate must be consistent with the known facts about its keys, and must leave enough calls for the other gaps.
  */
-import { type Demand, demandsFrom, openCount } from './demands.js';
-import { type KeyFacts, keyFactsFrom, Revisions } from './key-facts.js';
-import type { KvSpec } from './kv-spec.js';
-import type { DeleteRange, KeyValue, Operation, Put, Txn, TxnOp } from './operation.js';
-import type { Answered } from './operation-facts.js';
-import type { Floors, Placed } from './real-time.js';
+import { type Demand, demandsFrom, openCount } from './demands.ts';
+import { type KeyFacts, keyFactsFrom, Revisions } from './key-facts.ts';
+import type { KvSpec } from './kv-spec.ts';
+import type { DeleteRange, KeyValue, Operation, Put, Txn, TxnOp } from './operation.ts';
+import type { Answered } from './operation-facts.ts';
+import type { Floors, Placed } from './real-time.ts';
 
 export type WriteCall = Put | DeleteRange | Txn;
 

@@ -3,11 +3,11 @@
  * call between its invocation and response. Some outcomes are indeterminate: those calls take effect late or never.
  * Serializable reads may be stale, as on a lagging member.
  */
-import type { Random } from '../../../server/lib/random.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import type { FinalHistory } from './final-history.js';
-import { KvSpec } from './kv-spec.js';
-import type { Answer, Call, Compare, KeyValue, Operation, Outcome, TxnOp } from './operation.js';
+import type { Random } from '../../../server/lib/random.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import type { FinalHistory } from './final-history.ts';
+import { KvSpec } from './kv-spec.ts';
+import type { Answer, Call, Compare, KeyValue, Operation, Outcome, TxnOp } from './operation.ts';
 
 export interface GeneratedOptions {
   readonly seed: number;

@@ -3,7 +3,7 @@
  * at some time before it arrived, and a definite failure must have had no effect. Observers must see each name exactly
  * as it was at the reported version, and versions must only rise.
  */
-import type { OwnedLock } from '../../../server/state/model/command.js';
+import type { OwnedLock } from '../../../server/state/model/command.ts';
 import {
   describeGrantOperation,
   describeQueue,
@@ -11,8 +11,8 @@ import {
   type GrantCall,
   type GrantOperation,
   type QueueState,
-} from './grant-operation.js';
-import type { GrantLife } from './grant-spec.js';
+} from './grant-operation.ts';
+import type { GrantLife } from './grant-spec.ts';
 
 export interface GrantHistory {
   readonly operations: readonly GrantOperation[];

@@ -2,8 +2,8 @@
  * A deliberately naive reference model of grants: one list of attempts, searched linearly. It keeps no queues or
  * indexes, and recomputes from the whole list which attempt to grant next.
  */
-import type { GrantExtendCommand, OwnedLock } from '../../../server/state/model/command.js';
-import { type GrantEntry, isExpiring, isHeld, type NewRequest } from '../../../server/state/model/grant-entry.js';
+import type { GrantExtendCommand, OwnedLock } from '../../../server/state/model/command.ts';
+import { type GrantEntry, isExpiring, isHeld, type NewRequest } from '../../../server/state/model/grant-entry.ts';
 
 export type ModelRequest = Omit<NewRequest, 'mayWait'>;
 

@@ -1,5 +1,5 @@
 /** The history format for grants: calls and their outcomes, as plain data. */
-import type { GrantEntry, AcquireRequest } from '../../../server/state/model/grant-entry.js';
+import type { GrantEntry, AcquireRequest } from '../../../server/state/model/grant-entry.ts';
 
 export interface GrantOperation {
   readonly client: number;

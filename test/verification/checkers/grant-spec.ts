@@ -3,12 +3,12 @@
  * results and state. It also checks the lock invariants without the model: tokens only rise, concurrent holders are
  * compatible, and no renewed grant outlives its lease.
  */
-import type { Command, GrantAcquireCommand, TxnOp } from '../../../server/state/model/command.js';
-import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
-import type { GrantView } from '../../../server/state/grant/grant-table.js';
-import type { Applied, CommandResult, TxnOpResult } from '../../../server/state/model/result.js';
-import { GrantModel, type ModelEntry, plain } from './grant-model.js';
-import type { QueueState } from './grant-operation.js';
+import type { Command, GrantAcquireCommand, TxnOp } from '../../../server/state/model/command.ts';
+import type { GrantEntry } from '../../../server/state/model/grant-entry.ts';
+import type { GrantView } from '../../../server/state/grant/grant-table.ts';
+import type { Applied, CommandResult, TxnOpResult } from '../../../server/state/model/result.ts';
+import { GrantModel, type ModelEntry, plain } from './grant-model.ts';
+import type { QueueState } from './grant-operation.ts';
 
 export interface GrantedEntry {
   readonly index: number;

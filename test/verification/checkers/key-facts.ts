@@ -2,10 +2,10 @@
  * Facts about each key that hold however indeterminate calls ended: when a version was current, when the key was
  * absent, and when it was put. They rule out most guesses about indeterminate calls before the replay tries them.
  */
-import { firstIndex } from './kv-spec.js';
-import type { KeyValue, Operation } from './operation.js';
-import { type Answered, hasWritten, rangeReadsOf, stepsOf } from './operation-facts.js';
-import type { Placed } from './real-time.js';
+import { firstIndex } from './kv-spec.ts';
+import type { KeyValue, Operation } from './operation.ts';
+import { type Answered, hasWritten, rangeReadsOf, stepsOf } from './operation-facts.ts';
+import type { Placed } from './real-time.ts';
 
 /** The version written at revision `from` was still current at revision `to`. */
 export interface Stay {

@@ -20,9 +20,9 @@
  * One text describes several variants: `{2|3|4}` is 2 in the valid history, and 3 and 4 in the invalid ones.
  */
 import { describe, expect, test } from 'vitest';
-import type { FinalHistory } from './final-history.js';
-import type { Answer, Compare, KeyValue, OpAnswer, Operation, Outcome, TxnOp } from './operation.js';
-import { checkRevisionOrder, type RevisionOrderContext } from './revision-order.js';
+import type { FinalHistory } from './final-history.ts';
+import type { Answer, Compare, KeyValue, OpAnswer, Operation, Outcome, TxnOp } from './operation.ts';
+import { checkRevisionOrder, type RevisionOrderContext } from './revision-order.ts';
 
 export interface Variants {
   /** The test title of the valid history. */

@@ -6,13 +6,13 @@ import type {
   DeleteRangeCommand,
   PutCommand,
   RangeQuery,
-} from '../../../server/state/model/command.js';
-import type { KeyValue as ModelKeyValue } from '../../../server/state/model/result.js';
-import { checkTxn, KvModel, type ModelResult } from '../../server/state/kv-model.js';
-import { compact, del, put, range, txn } from '../../server/state/commands.js';
-import { KvSpec } from './kv-spec.js';
-import type { Call, Compare, KeyValue, TxnOp } from './operation.js';
-import { runs } from '../../harness/seed.js';
+} from '../../../server/state/model/command.ts';
+import type { KeyValue as ModelKeyValue } from '../../../server/state/model/result.ts';
+import { checkTxn, KvModel, type ModelResult } from '../../server/state/kv-model.ts';
+import { compact, del, put, range, txn } from '../../server/state/commands.ts';
+import { KvSpec } from './kv-spec.ts';
+import type { Call, Compare, KeyValue, TxnOp } from './operation.ts';
+import { runs } from '../../harness/seed.ts';
 
 const keys = ['\0', 'a', 'a\0', 'ab', 'b', '\xff'];
 const key = fc.constantFrom(...keys);

@@ -19,7 +19,7 @@ import type {
   RangeAnswer,
   Txn,
   TxnOp,
-} from './operation.js';
+} from './operation.ts';
 
 export type Refusal = 'COMPACTED' | 'FUTURE_REVISION';
 

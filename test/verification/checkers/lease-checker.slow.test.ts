@@ -1,4 +1,4 @@
-import { describeLeases } from './lease-notation.js';
+import { describeLeases } from './lease-notation.ts';
 
 describeLeases('early expiry', [
   {

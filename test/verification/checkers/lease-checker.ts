@@ -18,12 +18,12 @@
  *
  * lease-lateness.ts checks for leases that expire too late.
  */
-import type { LeaseLife } from './lease-life.js';
-import { type AnsweredLeaseOperation, describeLeaseOperation, isAnsweredLease } from './lease-operation.js';
-import type { LeaseOperation } from './lease-operation.js';
-import type { Operation } from './operation.js';
-import { describeOperation } from './describe.js';
-import { putsOf } from './operation-facts.js';
+import type { LeaseLife } from './lease-life.ts';
+import { type AnsweredLeaseOperation, describeLeaseOperation, isAnsweredLease } from './lease-operation.ts';
+import type { LeaseOperation } from './lease-operation.ts';
+import type { Operation } from './operation.ts';
+import { describeOperation } from './describe.ts';
+import { putsOf } from './operation-facts.ts';
 
 export interface LeaseHistory {
   readonly operations: readonly LeaseOperation[];

@@ -1,9 +1,9 @@
 /** Keys attached to leases, and the deletes that the end of a lease causes. */
 import { expect, it } from 'vitest';
-import { describeVariants } from './kv-notation.js';
-import { checkLinearizability } from './linearizable.js';
-import { parseDiagram } from './register-notation.js';
-import type { Operation } from './operation.js';
+import { describeVariants } from './kv-notation.ts';
+import { checkLinearizability } from './linearizable.ts';
+import { parseDiagram } from './register-notation.ts';
+import type { Operation } from './operation.ts';
 
 describeVariants('leases', [
   {

@@ -1,6 +1,6 @@
 /** Converts lease expiries and revocations from the log into operations of a key-value history. */
-import type { LeaseLife } from './lease-life.js';
-import type { Operation } from './operation.js';
+import type { LeaseLife } from './lease-life.ts';
+import type { Operation } from './operation.ts';
 
 /** The client ID of operations that the store performs by itself. */
 export const logClient = -2;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { LeaseLateness, SLACK_MS } from './lease-lateness.js';
-import type { LeaseLife, TtlCheckpoint } from './lease-life.js';
+import { LeaseLateness, SLACK_MS } from './lease-lateness.ts';
+import type { LeaseLife, TtlCheckpoint } from './lease-life.ts';
 
 const TTL_MS = 5000;
 const ELECTION_MS = 500;

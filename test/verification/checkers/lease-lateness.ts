@@ -23,8 +23,8 @@
  * Without checkpoints, repeated leader changes would keep a long lease alive forever. So while a leader has a quorum,
  * the checkpointed TTL may exceed the real one only by a bounded amount (see #checkCheckpoints).
  */
-import { firstIndex } from './kv-spec.js';
-import type { LeaseLife } from './lease-life.js';
+import { firstIndex } from './kv-spec.ts';
+import type { LeaseLife } from './lease-life.ts';
 
 export interface LatenessOptions {
   readonly electionMs: number;

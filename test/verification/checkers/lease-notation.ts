@@ -20,10 +20,10 @@
  * One text describes several variants: `{2|3}` is 2 in the valid history and 3 in the invalid one.
  */
 import { describe, expect, test } from 'vitest';
-import { checkLeases, type LeaseHistory } from './lease-checker.js';
-import type { LeaseEnding, LeaseKeys, LeaseLife, TtlCheckpoint } from './lease-life.js';
-import type { LeaseAnswer, LeaseCall, LeaseOperation, LeaseOutcome } from './lease-operation.js';
-import type { Operation } from './operation.js';
+import { checkLeases, type LeaseHistory } from './lease-checker.ts';
+import type { LeaseEnding, LeaseKeys, LeaseLife, TtlCheckpoint } from './lease-life.ts';
+import type { LeaseAnswer, LeaseCall, LeaseOperation, LeaseOutcome } from './lease-operation.ts';
+import type { Operation } from './operation.ts';
 
 export interface LeaseVariants {
   /** The test title of the valid history. */

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type { Command } from '../../../server/state/model/command.js';
-import type { Applied, Event } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { del, put, txn } from '../../server/node/requests.js';
-import { grant, revoke } from '../../server/state/commands.js';
-import { LeaseSpec, type LoggedEntry } from './lease-spec.js';
+import type { Command } from '../../../server/state/model/command.ts';
+import type { Applied, Event } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { del, put, txn } from '../../server/node/requests.ts';
+import { grant, revoke } from '../../server/state/commands.ts';
+import { LeaseSpec, type LoggedEntry } from './lease-spec.ts';
 
 type Tamper = (applied: Applied) => Applied;
 

@@ -4,7 +4,7 @@
  * order, in one revision. An expiry or checkpoint entry is valid only in the term of the leader that proposed it, and
  * only for the lease created by the grant entry that it names.
  */
-import { formatSlot } from '../../../common/recipes/queue.js';
+import { formatSlot } from '../../../common/recipes/queue.ts';
 import type {
   Command,
   LeaseCheckpointCommand,
@@ -12,9 +12,9 @@ import type {
   PutCommand,
   TxnCommand,
   TxnOp,
-} from '../../../server/state/model/command.js';
-import type { Applied, CommandResult, Event, LeaseInfo } from '../../../server/state/model/result.js';
-import type { LeaseEnding, LeaseKeys, LeaseLife, TtlCheckpoint, LogMoment } from './lease-life.js';
+} from '../../../server/state/model/command.ts';
+import type { Applied, CommandResult, Event, LeaseInfo } from '../../../server/state/model/result.ts';
+import type { LeaseEnding, LeaseKeys, LeaseLife, TtlCheckpoint, LogMoment } from './lease-life.ts';
 
 export interface LoggedEntry extends LogMoment {
   readonly command: Command;

@@ -1,6 +1,6 @@
 /** A brute-force reference for the linearizability checker, which tries every order. Only feasible for a few calls. */
-import { KvSpec } from './kv-spec.js';
-import type { Answer, Operation } from './operation.js';
+import { KvSpec } from './kv-spec.ts';
+import type { Answer, Operation } from './operation.ts';
 
 /** Returns whether a single-key history is linearizable. Comparisons must not depend on specific revisions. */
 export function hasOrder(history: readonly Operation[], spec = new KvSpec()): boolean {

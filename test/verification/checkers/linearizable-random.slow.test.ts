@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../server/lib/random.js';
-import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.js';
-import { hasOrder } from './linearizable-naive.js';
-import { anomalies, type RandomOptions, smallHistory, validHistory } from './linearizable-random.js';
-import { runs } from '../../harness/seed.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.ts';
+import { hasOrder } from './linearizable-naive.ts';
+import { anomalies, type RandomOptions, smallHistory, validHistory } from './linearizable-random.ts';
+import { runs } from '../../harness/seed.ts';
 
 const operationsMax = REGISTER_OPERATIONS_MAX - 1; // An injected anomaly may add one call.
 const histories = runs({ always: 150, nightly: 500 });

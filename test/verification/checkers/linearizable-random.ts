@@ -1,8 +1,8 @@
 /** Generates random single-register histories: valid ones, ones with an injected anomaly, and small arbitrary ones. */
-import type { Random } from '../../../server/lib/random.js';
-import { seededRandom } from '../../../server/lib/random.js';
-import { KvSpec } from './kv-spec.js';
-import type { Answer, Call, DeleteRange, Operation, OpAnswer, Put, Range, Txn, TxnOp } from './operation.js';
+import type { Random } from '../../../server/lib/random.ts';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { KvSpec } from './kv-spec.ts';
+import type { Answer, Call, DeleteRange, Operation, OpAnswer, Put, Range, Txn, TxnOp } from './operation.ts';
 
 const key = 'r1';
 const look: Range = { kind: 'range', key, revision: 0, limit: 0 };

@@ -2,8 +2,8 @@
  * Projects a history onto single keys, each modeled as a register that holds one value or is empty. Revisions serve
  * only to identify values: a comparison on a mod revision becomes a comparison on the value seen at that revision.
  */
-import type { Compare, Operation, OpAnswer, TxnOp } from './operation.js';
-import { type Answered, isAnswered, isFitting, isSerializable, stepsOf } from './operation-facts.js';
+import type { Compare, Operation, OpAnswer, TxnOp } from './operation.ts';
+import { type Answered, isAnswered, isFitting, isSerializable, stepsOf } from './operation-facts.ts';
 
 /** The content of a register: 0 means empty, and any other number identifies a value. */
 export type State = number;

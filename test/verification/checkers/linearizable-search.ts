@@ -13,8 +13,8 @@
  * - Equivalent optional calls are linearized in invocation order.
  * - A failed configuration is not retried with fewer optional calls left.
  */
-import { Configurations } from './linearizable-configurations.js';
-import { absent, type Guard, type RegisterCall, type State, truth, type Execution } from './linearizable-register.js';
+import { Configurations } from './linearizable-configurations.ts';
+import { absent, type Guard, type RegisterCall, type State, truth, type Execution } from './linearizable-register.ts';
 
 export type Verdict = 'possible' | 'impossible' | 'undecided';
 

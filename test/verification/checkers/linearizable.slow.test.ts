@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.js';
-import { registersIn } from './linearizable-register.js';
-import { Search } from './linearizable-search.js';
-import type { Operation } from './operation.js';
-import { parseDiagram } from './register-notation.js';
+import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.ts';
+import { registersIn } from './linearizable-register.ts';
+import { Search } from './linearizable-search.ts';
+import type { Operation } from './operation.ts';
+import { parseDiagram } from './register-notation.ts';
 
 /** Two similar histories: the first obeys `rule` and the second violates it. */
 interface Pair {

@@ -2,10 +2,10 @@
  * Checks each register for linearizability. It uses only values and real time, never the order of revisions, so a
  * member that reports wrong revisions cannot mislead it. Serializable reads and reads at old revisions are ignored.
  */
-import { describeOperation } from './describe.js';
-import { type Register, type RegisterCall, registersIn, type State } from './linearizable-register.js';
-import { Search, seenBy, type Verdict } from './linearizable-search.js';
-import type { Operation } from './operation.js';
+import { describeOperation } from './describe.ts';
+import { type Register, type RegisterCall, registersIn, type State } from './linearizable-register.ts';
+import { Search, seenBy, type Verdict } from './linearizable-search.ts';
+import type { Operation } from './operation.ts';
 
 /** Workloads must switch to a new register after this many calls, because the search is exponential. */
 export const REGISTER_OPERATIONS_MAX = 200;

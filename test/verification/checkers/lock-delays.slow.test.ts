@@ -1,8 +1,8 @@
 /** Tests that the lock-delay checker detects early grants and overdue delays. */
 import { describe, expect, it } from 'vitest';
-import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
-import type { ProvenProgress } from './lease-lateness.js';
-import { LockDelays } from './lock-delays.js';
+import type { GrantEntry } from '../../../server/state/model/grant-entry.ts';
+import type { ProvenProgress } from './lease-lateness.ts';
+import { LockDelays } from './lock-delays.ts';
 
 const DELAY_MS = 2200;
 const at = (index: number, atMs: number) => ({ term: 1, index, atMs });

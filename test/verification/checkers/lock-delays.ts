@@ -5,9 +5,9 @@
  * Two cluster time entries after the loss start the delay, and another ends it once it has elapsed on the leader's
  * clock. Together with the bound on lease expiry, this bounds the wait behind dead holders.
  */
-import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
-import { type ProvenProgress, SLACK_MS } from './lease-lateness.js';
-import type { LogMoment } from './lease-life.js';
+import type { GrantEntry } from '../../../server/state/model/grant-entry.ts';
+import { type ProvenProgress, SLACK_MS } from './lease-lateness.ts';
+import type { LogMoment } from './lease-life.ts';
 
 export interface LockDelayViolation {
   readonly checker: 'lock-delay' | 'lock-delay-late';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Cycle, checkCycles } from './mutual-exclusion.js';
+import { type Cycle, checkCycles } from './mutual-exclusion.ts';
 
 const cycle = (fromUs: number, toUs: number, token?: number): Cycle => ({
   worker: fromUs,

@@ -1,5 +1,5 @@
 /** Helpers that extract the reads and writes of a completed operation. */
-import type { Answer, Operation, OpAnswer, Put, Range, RangeAnswer, TxnOp } from './operation.js';
+import type { Answer, Operation, OpAnswer, Put, Range, RangeAnswer, TxnOp } from './operation.ts';
 
 /** An operation with a successful response. */
 export interface Answered extends Operation {

@@ -2,10 +2,10 @@
  * Checks that revisions respect real-time order: a call that completed before another was invoked is ordered before it.
  * Overlapping calls may be ordered either way. An indeterminate call may take effect at any time after its invocation.
  */
-import { describeOperation } from './describe.js';
-import { firstIndex } from './kv-spec.js';
-import type { Operation } from './operation.js';
-import { isAnswered, isSerializable } from './operation-facts.js';
+import { describeOperation } from './describe.ts';
+import { firstIndex } from './kv-spec.ts';
+import type { Operation } from './operation.ts';
+import { isAnswered, isSerializable } from './operation-facts.ts';
 
 /**
  * An operation and its position in the revision order: the revision that a write created, the revision that a read saw,

@@ -16,7 +16,7 @@
  *     if version>0 put b          mod, create, version; =, >, <
  *     put a @7  get a @7          revision 7 in the header of a put, or as the mod revision of what was read; else 1
  */
-import type { Answer, Call, Compare, KeyValue, OpAnswer, Operation, Outcome, TxnOp } from './operation.js';
+import type { Answer, Call, Compare, KeyValue, OpAnswer, Operation, Outcome, TxnOp } from './operation.ts';
 
 const usualKey = 'r1';
 const usualRevision = 1;

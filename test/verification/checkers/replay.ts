@@ -3,14 +3,14 @@
  * indeterminate call and backtracks on a later contradiction. The search is bounded, and reports an undecided history
  * as a violation.
  */
-import { seededRandom } from '../../../server/lib/random.js';
-import { describeOperation } from './describe.js';
-import { differenceOf } from './difference.js';
-import type { Filler, GapFillers } from './gap-fillers.js';
-import { KvSpec } from './kv-spec.js';
-import type { Answer, Operation } from './operation.js';
-import { type Answered, isAnswered } from './operation-facts.js';
-import { readsPast, type Slot } from './slots.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { describeOperation } from './describe.ts';
+import { differenceOf } from './difference.ts';
+import type { Filler, GapFillers } from './gap-fillers.ts';
+import { KvSpec } from './kv-spec.ts';
+import type { Answer, Operation } from './operation.ts';
+import { type Answered, isAnswered } from './operation-facts.ts';
+import { readsPast, type Slot } from './slots.ts';
 
 /**
  * The number of revisions that one round of backtracking may replay. Each round discards twice as many recent guesses

@@ -1,5 +1,5 @@
 /** The reads that compaction must reject, and those that it must not. */
-import { describeVariants } from './kv-notation.js';
+import { describeVariants } from './kv-notation.ts';
 
 /** A history that writes key a at revisions 2, 3, 4 and 5. */
 const four = `

@@ -1,5 +1,5 @@
 /** Deletes, and keys that are created again. */
-import { describeVariants } from './kv-notation.js';
+import { describeVariants } from './kv-notation.ts';
 
 describeVariants('deletes', [
   {

@@ -1,7 +1,7 @@
 /** The check of a member's final store contents. */
 import { describe, expect, test } from 'vitest';
-import { describeVariants, parseKvHistory } from './kv-notation.js';
-import { revisionsInDoubt } from './revision-order.js';
+import { describeVariants, parseKvHistory } from './kv-notation.ts';
+import { revisionsInDoubt } from './revision-order.ts';
 
 describeVariants('the final state of a member', [
   {

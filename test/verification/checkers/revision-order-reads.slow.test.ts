@@ -1,5 +1,5 @@
 /** Puts, and reads at current and past revisions. */
-import { describeVariants } from './kv-notation.js';
+import { describeVariants } from './kv-notation.ts';
 
 describeVariants('revisions in headers', [
   {

@@ -1,5 +1,5 @@
 /** The real-time order of revisions, and stale reads from lagging members. */
-import { describeVariants } from './kv-notation.js';
+import { describeVariants } from './kv-notation.ts';
 
 describeVariants('real-time order of writes', [
   {

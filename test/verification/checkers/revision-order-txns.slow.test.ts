@@ -1,5 +1,5 @@
 /** Transactions: comparisons, branches, and atomicity within one revision. */
-import { describeVariants, type Variants } from './kv-notation.js';
+import { describeVariants, type Variants } from './kv-notation.ts';
 
 /** Builds a test for one comparison. Key a was written at 2 and 4 (version 2), b is missing, and c was written at 3. */
 function guarded(guard: string, isTrue: boolean): Variants {

@@ -1,5 +1,5 @@
 /** Calls with an indeterminate outcome. */
-import { describeVariants } from './kv-notation.js';
+import { describeVariants } from './kv-notation.ts';
 
 describeVariants('indeterminate calls that were seen', [
   {

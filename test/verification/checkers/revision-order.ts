@@ -4,17 +4,17 @@
  * against real time. An indeterminate call is placed at the revision where a read saw its value. The other
  * indeterminate calls must explain the remaining revisions.
  */
-import { checkCompaction, revisionsRefusedFrom } from './compaction-claims.js';
-import { describeOperation } from './describe.js';
-import { type FinalHistory, readsFrom } from './final-history.js';
-import { GapFillers, isWriteCall } from './gap-fillers.js';
-import type { Operation } from './operation.js';
-import { type Answered, hasWritten, isAnswered, isFitting } from './operation-facts.js';
-import { checkRealTime, Floors, type Placed } from './real-time.js';
-import { replay } from './replay.js';
-import { Sightings } from './sightings.js';
-import { slotsFrom } from './slots.js';
-import { WrittenValues } from './written-values.js';
+import { checkCompaction, revisionsRefusedFrom } from './compaction-claims.ts';
+import { describeOperation } from './describe.ts';
+import { type FinalHistory, readsFrom } from './final-history.ts';
+import { GapFillers, isWriteCall } from './gap-fillers.ts';
+import type { Operation } from './operation.ts';
+import { type Answered, hasWritten, isAnswered, isFitting } from './operation-facts.ts';
+import { checkRealTime, Floors, type Placed } from './real-time.ts';
+import { replay } from './replay.ts';
+import { Sightings } from './sightings.ts';
+import { slotsFrom } from './slots.ts';
+import { WrittenValues } from './written-values.ts';
 
 export interface RevisionOrderContext {
   readonly finalHistory?: FinalHistory | undefined;

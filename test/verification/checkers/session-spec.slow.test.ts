@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Command, Stamp } from '../../../server/state/model/command.js';
-import type { Applied } from '../../../server/state/model/result.js';
-import { StateMachine } from '../../../server/state/state-machine.js';
-import { put } from '../../server/node/requests.js';
-import { SessionSpec } from './session-spec.js';
+import type { Command, Stamp } from '../../../server/state/model/command.ts';
+import type { Applied } from '../../../server/state/model/result.ts';
+import { StateMachine } from '../../../server/state/state-machine.ts';
+import { put } from '../../server/node/requests.ts';
+import { SessionSpec } from './session-spec.ts';
 
 type Tamper = (applied: Applied) => Applied;
 

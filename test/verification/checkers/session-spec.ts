@@ -4,8 +4,8 @@
  * is rejected, and neither has an effect. A session expires permanently when its client has been idle too long in cluster
  * time. From feature level 6 on, closing a session deletes it. The model keeps every outcome for as long as the session exists.
  */
-import type { Command, Stamp } from '../../../server/state/model/command.js';
-import type { Applied, CommandOutcome } from '../../../server/state/model/result.js';
+import type { Command, Stamp } from '../../../server/state/model/command.ts';
+import type { Applied, CommandOutcome } from '../../../server/state/model/result.ts';
 
 export interface StampedEntry {
   readonly index: number;

@@ -1,9 +1,9 @@
 /** Matches each key-value that a read returned to the call that wrote it, which also resolves indeterminate writes. */
-import { describeKeyValue, describeOperation } from './describe.js';
-import type { KeyValue, Operation } from './operation.js';
-import { type Answered, rangeReadsOf } from './operation-facts.js';
-import type { Placed } from './real-time.js';
-import type { WrittenValues } from './written-values.js';
+import { describeKeyValue, describeOperation } from './describe.ts';
+import type { KeyValue, Operation } from './operation.ts';
+import { type Answered, rangeReadsOf } from './operation-facts.ts';
+import type { Placed } from './real-time.ts';
+import type { WrittenValues } from './written-values.ts';
 
 export class Sightings {
   readonly #values: WrittenValues;

@@ -1,8 +1,8 @@
 /** Groups the operations of a history by the revisions that the server reported. */
-import { describeOperation } from './describe.js';
-import type { Operation, Range } from './operation.js';
-import { type Answered, isAnswered } from './operation-facts.js';
-import type { Placed } from './real-time.js';
+import { describeOperation } from './describe.ts';
+import type { Operation, Range } from './operation.ts';
+import { type Answered, isAnswered } from './operation-facts.ts';
+import type { Placed } from './real-time.ts';
 
 /** The operations at one revision: the write that created it, and the reads and compactions that ran at it. */
 export interface Slot {

@@ -1,10 +1,10 @@
 /** Tests the watch checker on small records with one defect each. It must name the violated property. */
 import { describe, expect, it } from 'vitest';
-import type { Event, KeyValue } from '../../../server/state/model/result.js';
-import type { WatchSpec } from '../../../server/watch/watch-output.js';
-import { spec } from '../../server/watch/hub-kit.js';
-import { checkWatches } from './watch-checker.js';
-import type { WatchRecord, RecordedResponse } from './watch-record.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.ts';
+import type { WatchSpec } from '../../../server/watch/watch-output.ts';
+import { spec } from '../../server/watch/hub-kit.ts';
+import { checkWatches } from './watch-checker.ts';
+import type { WatchRecord, RecordedResponse } from './watch-record.ts';
 
 function put(key: string, main: number, prev?: KeyValue, sub = 0): Event {
   const [createRevision, version] = prev === undefined ? [main, 1] : [prev.createRevision, prev.version + 1];

@@ -2,9 +2,9 @@
  * Checks what watchers received against the full event history. It covers etcd's watch guarantees (ordered, unique,
  * reliable, atomic, resumable, bookmarkable), filters, `prevKv`, create revisions, and the order of control responses.
  */
-import type { Event, KeyValue } from '../../../server/state/model/result.js';
-import type { WatchSpec } from '../../../server/watch/watch-output.js';
-import type { WatchHistory, WatchProperty, WatchRecord, RecordedResponse, WatchViolation } from './watch-record.js';
+import type { Event, KeyValue } from '../../../server/state/model/result.ts';
+import type { WatchSpec } from '../../../server/watch/watch-output.ts';
+import type { WatchHistory, WatchProperty, WatchRecord, RecordedResponse, WatchViolation } from './watch-record.ts';
 
 /** Returns the violations of all records. */
 export function checkWatches(history: WatchHistory, records: readonly WatchRecord[]): readonly WatchViolation[] {

@@ -1,6 +1,6 @@
 /** The input of the watch checker: each watcher's request and the responses that it received, in order. */
-import type { Event } from '../../../server/state/model/result.js';
-import type { WatchSpec } from '../../../server/watch/watch-output.js';
+import type { Event } from '../../../server/state/model/result.ts';
+import type { WatchSpec } from '../../../server/watch/watch-output.ts';
 
 export type RecordedResponse = ResponseBody & {
   /**

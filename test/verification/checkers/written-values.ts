@@ -1,7 +1,7 @@
 /** Maps each written value to its call. Values are unique per key, so reading one proves that its call took effect. */
-import { describeOperation } from './describe.js';
-import type { Operation } from './operation.js';
-import { putsOf } from './operation-facts.js';
+import { describeOperation } from './describe.ts';
+import type { Operation } from './operation.ts';
+import { putsOf } from './operation-facts.ts';
 
 export class WrittenValues {
   /** Keyed by value, then by key. */

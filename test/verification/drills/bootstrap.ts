@@ -1,9 +1,9 @@
 /** The drill for bootstrapping a new cluster. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
-import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
-import type { Drill } from './drill.js';
-import { clusterAt } from './membership.js';
+import { shuffled, streamOf } from '../../../testing/virtual/draws.ts';
+import type { Drill } from './drill.ts';
+import { clusterAt } from './membership.ts';
 
 const ORDERS = [
   [0, 1, 2],

@@ -2,13 +2,13 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Load, type LoadReport } from './load.js';
-import { ApiServer } from './pods/api-server.js';
-import { ClientService } from './pods/client-service.js';
-import { GATEWAY } from './pods/isolation.js';
-import { NameServer } from './pods/name-server.js';
-import { readSetSpec, withArguments } from './pods/set-spec.js';
-import { StatefulSet } from './pods/stateful-set.js';
+import { Load, type LoadReport } from './load.ts';
+import { ApiServer } from './pods/api-server.ts';
+import { ClientService } from './pods/client-service.ts';
+import { GATEWAY } from './pods/isolation.ts';
+import { NameServer } from './pods/name-server.ts';
+import { readSetSpec, withArguments } from './pods/set-spec.ts';
+import { StatefulSet } from './pods/stateful-set.ts';
 
 const CLIENT_PORT = 2379;
 const DNS_PORT = 53;
@@ -18,13 +18,12 @@ export class DrillContext {
   readonly folder: string;
   readonly #around: readonly { stop(): void }[];
   #load: Load | undefined;
+  readonly set: StatefulSet;
+  readonly seed: number;
 
-  private constructor(
-    folder: string,
-    readonly set: StatefulSet,
-    readonly seed: number,
-    around: readonly { stop(): void }[],
-  ) {
+  private constructor(folder: string, set: StatefulSet, seed: number, around: readonly { stop(): void }[]) {
+    this.set = set;
+    this.seed = seed;
     this.folder = folder;
     this.#around = around;
   }

@@ -1,4 +1,4 @@
-import type { DrillContext } from './context.js';
+import type { DrillContext } from './context.ts';
 
 export interface DrillOptions {
   /** How long the `no-majority` drill leaves the cluster without a quorum. */

@@ -1,10 +1,10 @@
 /** All drills, in execution order. */
-import type { Drill } from './drill.js';
-import { firstStart } from './bootstrap.js';
-import { newAddresses, noMajority } from './outages.js';
-import { scaling } from './scaling.js';
-import { brokenPod, otherOptions, peersWithTls } from './updates.js';
-import { lateOption, lostVolumes, newMachines, restoredBackup, forceNewCluster } from './volumes.js';
+import type { Drill } from './drill.ts';
+import { firstStart } from './bootstrap.ts';
+import { newAddresses, noMajority } from './outages.ts';
+import { scaling } from './scaling.ts';
+import { brokenPod, otherOptions, peersWithTls } from './updates.ts';
+import { lateOption, lostVolumes, newMachines, restoredBackup, forceNewCluster } from './volumes.ts';
 
 export const DRILLS: readonly Drill[] = [
   firstStart,

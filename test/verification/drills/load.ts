@@ -1,16 +1,16 @@
 /** The client workload that runs during a drill, and the checks on its history. */
 import { join } from 'node:path';
-import { seededRandom } from '../../../server/lib/random.js';
-import { until } from '../../harness/cluster.js';
-import { History, isAcknowledged } from '../../integration/e2e/history.js';
-import { violationsOf } from '../../integration/e2e/history-checks.js';
-import { checkCycles } from '../checkers/mutual-exclusion.js';
-import { readTimeline } from '../../integration/e2e/timeline.js';
-import { Writers } from '../../integration/e2e/writers.js';
-import { LockUsers } from './lock-users.js';
-import { clusterAt } from './membership.js';
-import type { Pod } from './pods/pod.js';
-import { longestSilence } from './silence.js';
+import { seededRandom } from '../../../server/lib/random.ts';
+import { until } from '../../harness/cluster.ts';
+import { History, isAcknowledged } from '../../integration/e2e/history.ts';
+import { violationsOf } from '../../integration/e2e/history-checks.ts';
+import { checkCycles } from '../checkers/mutual-exclusion.ts';
+import { readTimeline } from '../../integration/e2e/timeline.ts';
+import { Writers } from '../../integration/e2e/writers.ts';
+import { LockUsers } from './lock-users.ts';
+import { clusterAt } from './membership.ts';
+import type { Pod } from './pods/pod.ts';
+import { longestSilence } from './silence.ts';
 
 const WRITERS = 3;
 /** Endpoints by pod name. Two lock clients use them; the third connects through the client Service. */

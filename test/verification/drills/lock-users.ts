@@ -3,13 +3,13 @@
  * history that the checkers verify.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect, type Client } from '../../../client/index.js';
-import { isQuorateError } from '../../../client/core/quorate-error.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import type { Random } from '../../../server/lib/random.js';
-import type { Outcome } from '../checkers/operation.js';
-import type { History } from '../../integration/e2e/history.js';
-import type { Cycle } from '../checkers/mutual-exclusion.js';
+import { connect, type Client } from '../../../client/index.ts';
+import { isQuorateError } from '../../../client/core/quorate-error.ts';
+import { silentLogger } from '../../../server/lib/logger.ts';
+import type { Random } from '../../../server/lib/random.ts';
+import type { Outcome } from '../checkers/operation.ts';
+import type { History } from '../../integration/e2e/history.ts';
+import type { Cycle } from '../checkers/mutual-exclusion.ts';
 
 const CONNECT_TIMEOUT_MS = 60_000;
 /** Time that `stop` waits for the clients. The lease of an abandoned lock expires after 10 s. */

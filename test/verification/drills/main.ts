@@ -8,13 +8,13 @@
  */
 import { parseArgs } from 'node:util';
 import { setTimeout as delay } from 'node:timers/promises';
-import { firstSeed } from '../../harness/seed.js';
-import type { Drill, DrillOptions } from './drill.js';
-import { DRILLS } from './drills.js';
-import type { LoadReport } from './load.js';
-import { isIsolated, missingRequirement, runIsolated } from './pods/isolation.js';
-import { PACE } from './pods/probing.js';
-import { DrillContext } from './context.js';
+import { firstSeed } from '../../harness/seed.ts';
+import type { Drill, DrillOptions } from './drill.ts';
+import { DRILLS } from './drills.ts';
+import type { LoadReport } from './load.ts';
+import { isIsolated, missingRequirement, runIsolated } from './pods/isolation.ts';
+import { PACE } from './pods/probing.ts';
+import { DrillContext } from './context.ts';
 
 /** Timeout of one drill. The duration of --silence is added to it. */
 const LIMIT_MS = 400_000;

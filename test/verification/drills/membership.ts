@@ -1,7 +1,7 @@
 /** Queries the cluster membership as each pod reports it. */
-import { until } from '../../harness/cluster.js';
-import { callMember, memberList } from '../../integration/members-client.js';
-import type { Pod } from './pods/pod.js';
+import { until } from '../../harness/cluster.ts';
+import { callMember, memberList } from '../../integration/members-client.ts';
+import type { Pod } from './pods/pod.ts';
 
 const SETTLE_MS = 60_000;
 

@@ -1,8 +1,8 @@
 /** Drills in which pods go down but keep their volumes. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
-import { until } from '../../harness/cluster.js';
-import type { Drill } from './drill.js';
+import { until } from '../../harness/cluster.ts';
+import type { Drill } from './drill.ts';
 
 const TIMEOUT_MS = 60_000;
 const SERVE_MS_MAX = 5_000;

@@ -1,6 +1,6 @@
-import type { Drill } from './drill.js';
-import { untilVoters } from './membership.js';
-import { withArguments } from './pods/set-spec.js';
+import type { Drill } from './drill.ts';
+import { untilVoters } from './membership.ts';
+import { withArguments } from './pods/set-spec.ts';
 
 export const scaling: Drill = {
   name: 'scaling',

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { longestSilence } from './silence.js';
+import { longestSilence } from './silence.ts';
 
 it.each([
   ['between two writes', [110, 150, 160], 40],

@@ -1,10 +1,10 @@
 /** Drills that change the pod template: all pods are replaced one at a time, and keep their volumes. */
 import assert from 'node:assert/strict';
 import { chmodSync } from 'node:fs';
-import { Authority } from '../../harness/certificates.js';
-import type { Drill } from './drill.js';
-import { peerUrls, untilVoters } from './membership.js';
-import { withArguments } from './pods/set-spec.js';
+import { Authority } from '../../harness/certificates.ts';
+import type { Drill } from './drill.ts';
+import { peerUrls, untilVoters } from './membership.ts';
+import { withArguments } from './pods/set-spec.ts';
 
 export const brokenPod: Drill = {
   name: 'broken-pod',

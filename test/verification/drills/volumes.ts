@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DeleteRangeRequest, RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
-import { until } from '../../harness/cluster.js';
-import { RawClient } from '../../harness/raw-client.js';
-import { backUp } from '../../integration/restoring.js';
-import type { DrillContext } from './context.js';
-import type { Drill } from './drill.js';
-import type { Load } from './load.js';
-import { idOf, untilVoters } from './membership.js';
-import type { StatefulSet } from './pods/stateful-set.js';
-import { withArguments } from './pods/set-spec.js';
+import { DeleteRangeRequest, RangeRequest, RangeResponse } from '../../../proto/gen/etcd/kv.ts';
+import { until } from '../../harness/cluster.ts';
+import { RawClient } from '../../harness/raw-client.ts';
+import { backUp } from '../../integration/restoring.ts';
+import type { DrillContext } from './context.ts';
+import type { Drill } from './drill.ts';
+import type { Load } from './load.ts';
+import { idOf, untilVoters } from './membership.ts';
+import type { StatefulSet } from './pods/stateful-set.ts';
+import { withArguments } from './pods/set-spec.ts';
 
 const TIMEOUT_MS = 60_000;
 /** How long writes must keep failing: well over one election timeout. */

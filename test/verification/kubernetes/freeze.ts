@@ -1,6 +1,6 @@
 /** The step that freezes the leader's pod while clients with default options hold locks through the Service. */
-import { whileHolding } from './holders.js';
-import type { Installation } from './installation.js';
+import { whileHolding } from './holders.ts';
+import type { Installation } from './installation.ts';
 
 const POD = 'quorate-0';
 /** Longer than the default TTL, and shorter than the liveness probe needs to restart the container. */

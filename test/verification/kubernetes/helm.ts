@@ -1,7 +1,7 @@
 /** The life of a Helm release. The installation with TLS also has authentication. */
 import assert from 'node:assert/strict';
-import { guideBlock } from './guide.js';
-import type { Installation } from './installation.js';
+import { guideBlock } from './guide.ts';
+import type { Installation } from './installation.ts';
 import {
   backUpAndRestore,
   diagnoseFromOutside,
@@ -9,7 +9,7 @@ import {
   PODS,
   replaceVolume,
   type Scenario,
-} from './scenario.js';
+} from './scenario.ts';
 
 /** A restarted member must know the leader this soon after its process has started. */
 const REJOIN_MS_MAX = 3_000;

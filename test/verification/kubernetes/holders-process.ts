@@ -1,8 +1,8 @@
 /** The child process of holders.ts. Its first message starts the clients, and its second one requests the report. */
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type AcquireOptions, connect, type ConnectOptions } from '../../../client/index.js';
-import { countLost, type Holder, KEEPALIVE_MS } from '../../harness/held-locks.js';
+import { type AcquireOptions, connect, type ConnectOptions } from '../../../client/index.ts';
+import { countLost, type Holder, KEEPALIVE_MS } from '../../harness/held-locks.ts';
 
 export interface HoldersPlan {
   readonly target: readonly [string, ConnectOptions];

@@ -1,10 +1,10 @@
 /** Clients that hold one lock each during a fault. They reach the Service through the kube-proxy of their node. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
-import type { AcquireOptions } from '../../../client/index.js';
-import type { HoldersPlan, HoldersReport } from './holders-process.js';
-import type { Installation } from './installation.js';
-import { networkOf } from './node.js';
+import type { AcquireOptions } from '../../../client/index.ts';
+import type { HoldersPlan, HoldersReport } from './holders-process.ts';
+import type { Installation } from './installation.ts';
+import { networkOf } from './node.ts';
 
 /** The Service picks a random pod per connection. All of 18 holders miss one pod in one run of 1,500. */
 const HOLDERS = 18;

@@ -5,10 +5,10 @@ import { appendFileSync, copyFileSync, cpSync, mkdirSync, writeFileSync } from '
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import type { ConnectOptions } from '../../../client/index.js';
-import { Authority } from '../../harness/certificates.js';
-import { guideBlock } from './guide.js';
-import { Workload } from './workload.js';
+import type { ConnectOptions } from '../../../client/index.ts';
+import { Authority } from '../../harness/certificates.ts';
+import { guideBlock } from './guide.ts';
+import { Workload } from './workload.ts';
 
 const run = promisify(execFile);
 const COMMAND_TIMEOUT_MS = 300_000;

@@ -1,9 +1,9 @@
 /** The plain manifests, and the procedures that need no Helm. */
 import assert from 'node:assert/strict';
-import { freezeLeader } from './freeze.js';
-import { guideBlock } from './guide.js';
-import type { Installation } from './installation.js';
-import { backUpAndRestore, expectOneMemberPerNode, type Scenario } from './scenario.js';
+import { freezeLeader } from './freeze.ts';
+import { guideBlock } from './guide.ts';
+import type { Installation } from './installation.ts';
+import { backUpAndRestore, expectOneMemberPerNode, type Scenario } from './scenario.ts';
 
 export const kustomize: Scenario = {
   tls: [false, true],

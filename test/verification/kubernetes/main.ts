@@ -8,7 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { chosenScenarios, RELEASED, VERSION } from './scenario-names.js';
+import { chosenScenarios, RELEASED, VERSION } from './scenario-names.ts';
 
 const root = resolve(import.meta.dirname, '../../..');
 const scripts = join(import.meta.dirname, 'cluster');

@@ -1,12 +1,12 @@
 /** Maintenance and failures of nodes, with the chart's defaults and volumes that are local to a node. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
-import { guideBlock } from './guide.js';
-import { whileHolding } from './holders.js';
-import type { Installation } from './installation.js';
-import { addNode, disconnect, powerOff, reconnect } from './node.js';
-import { expectOneMemberPerNode, PODS, type Scenario } from './scenario.js';
-import { VERSION } from './scenario-names.js';
+import { guideBlock } from './guide.ts';
+import { whileHolding } from './holders.ts';
+import type { Installation } from './installation.ts';
+import { addNode, disconnect, powerOff, reconnect } from './node.ts';
+import { expectOneMemberPerNode, PODS, type Scenario } from './scenario.ts';
+import { VERSION } from './scenario-names.ts';
 
 const WRITE_GAP_MS_MAX = 5_000;
 /** Twice the default TTL, and less than Kubernetes needs to remove the pods of a silent node from a Service. */

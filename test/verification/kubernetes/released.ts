@@ -1,9 +1,9 @@
 /** An upgrade from the chart and image of the previous release. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { guideBlock } from './guide.js';
-import { type Installation, work } from './installation.js';
-import type { Scenario } from './scenario.js';
+import { guideBlock } from './guide.ts';
+import { type Installation, work } from './installation.ts';
+import type { Scenario } from './scenario.ts';
 
 export const released: Scenario = {
   tls: [true],

@@ -1,6 +1,6 @@
 /** The scenario names and image versions, shared by the launcher and the suite. */
 import { parseArgs } from 'node:util';
-import { ownVersion } from '../../../common/platform/package-root.js';
+import { ownVersion } from '../../../common/platform/package-root.ts';
 
 export const VERSION = ownVersion();
 export const RELEASED = { commit: 'e4738db3', version: '0.11.0' } as const;

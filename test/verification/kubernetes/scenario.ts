@@ -1,7 +1,7 @@
 /** The shape of a scenario, and the steps that several scenarios share. */
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
-import type { Installation } from './installation.js';
+import type { Installation } from './installation.ts';
 
 export interface Step {
   readonly name: string;

@@ -3,16 +3,16 @@
  * workload of each is checked after every step.
  */
 import assert from 'node:assert/strict';
-import { unusedBlocks } from './guide.js';
-import { helm } from './helm.js';
-import { Installation } from './installation.js';
-import { kustomize } from './kustomize.js';
-import { addNode } from './node.js';
-import { nodeFailures } from './node-failures.js';
-import { released } from './released.js';
-import type { Scenario, Step } from './scenario.js';
-import { chosenScenarios, SCENARIOS } from './scenario-names.js';
-import type { WorkloadReport } from './workload.js';
+import { unusedBlocks } from './guide.ts';
+import { helm } from './helm.ts';
+import { Installation } from './installation.ts';
+import { kustomize } from './kustomize.ts';
+import { addNode } from './node.ts';
+import { nodeFailures } from './node-failures.ts';
+import { released } from './released.ts';
+import type { Scenario, Step } from './scenario.ts';
+import { chosenScenarios, SCENARIOS } from './scenario-names.ts';
+import type { WorkloadReport } from './workload.ts';
 
 /** A running client must write again at most this long after a new client can. */
 const LAG_MS_MAX = 5_000;

@@ -3,7 +3,7 @@
  * one keeps trying to take that mutex. Every second, a new client connects and writes.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect, type ConnectOptions, type Grant } from '../../../client/index.js';
+import { type Client, connect, type ConnectOptions, type Grant } from '../../../client/index.ts';
 
 const WRITE_PAUSE_MS = 50;
 const RIVAL_PAUSE_MS = 250;

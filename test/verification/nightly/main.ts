@@ -7,10 +7,10 @@
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
-import { firstSeed } from '../../harness/seed.js';
-import { PARTS } from './parts.js';
-import { runStep, type StepResult } from './run-step.js';
-import type { Finding } from './steps.js';
+import { firstSeed } from '../../harness/seed.ts';
+import { PARTS } from './parts.ts';
+import { runStep, type StepResult } from './run-step.ts';
+import type { Finding } from './steps.ts';
 
 const FOLDER = '.nightly';
 const MINUTE_MS = 60_000;

@@ -1,10 +1,10 @@
 /** The parts of `npm run test:nightly`, and each part's share of the time. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { DRILLS } from '../drills/drills.js';
-import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
-import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
-import { MUTANTS } from '../sim/mutants/mutants.js';
+import { DRILLS } from '../drills/drills.ts';
+import { shuffled, streamOf } from '../../../testing/virtual/draws.ts';
+import { readKnownSeeds } from '../sim/mutants/known-seeds.ts';
+import { MUTANTS } from '../sim/mutants/mutants.ts';
 import {
   benchStep,
   drillStep,
@@ -16,7 +16,7 @@ import {
   soakStep,
   type Step,
   testStep,
-} from './steps.js';
+} from './steps.ts';
 
 interface Part {
   readonly name: string;

@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { stripVTControlCharacters } from 'node:util';
-import type { Finding, StepReport, Step } from './steps.js';
+import type { Finding, StepReport, Step } from './steps.ts';
 
 export interface StepResult extends StepReport {
   readonly name: string;

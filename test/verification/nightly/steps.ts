@@ -20,13 +20,11 @@ export interface StepReport {
   readonly summary: string;
 }
 
-const TYPESCRIPT = ['--conditions=quorate-source', '--import', 'tsx'] as const;
-
 export function simulatorStep(seed: number, minutes: number): Step {
   return {
     name: `seeds of all profiles from the offset ${seed}`,
     args: () => [
-      ...[...TYPESCRIPT, 'test/verification/sim/main.ts', '--seeds', '1000000', '--offset', String(seed)],
+      ...['test/verification/sim/main.ts', '--seeds', '1000000', '--offset', String(seed)],
       ...['--minutes', String(Math.max(1, Math.round(minutes)))],
     ],
     read: (output) => ({
@@ -43,7 +41,7 @@ export function programsStep(seed: number, minutes: number, family?: 'findings' 
   return {
     name: `generated programs from the seed ${seed}`,
     args: () => [
-      ...['--import', 'tsx', 'test/verification/programs/main.ts', '--seeds', '1000000', '--first', String(seed)],
+      ...['test/verification/programs/main.ts', '--seeds', '1000000', '--first', String(seed)],
       ...['--minutes', String(Math.max(1, Math.round(minutes))), ...flags],
     ],
     read: (output) => ({
@@ -61,12 +59,7 @@ export function mutantStep(names: readonly string[]): Step {
   const flags = ['--known', '--seeds', '200'];
   return {
     name: names.join(', '),
-    args: () => [
-      ...TYPESCRIPT,
-      'test/verification/sim/mutants/main.ts',
-      ...flags,
-      ...names.flatMap((name) => ['--only', name]),
-    ],
+    args: () => ['test/verification/sim/mutants/main.ts', ...flags, ...names.flatMap((name) => ['--only', name])],
     read: (output) => {
       const rows = output.split('\n').filter((line) => line.startsWith('| '));
       const missed = names.filter((name) => rows.some((row) => row.includes(name) && row.includes('none of')));
@@ -130,7 +123,7 @@ export function drillStep(name: string): Step {
   const repeat = `npm run test:pod-failures -- --only ${name}`;
   return {
     name: `drill ${name}`,
-    args: () => [...TYPESCRIPT, 'test/verification/drills/main.ts', '--only', name],
+    args: () => ['test/verification/drills/main.ts', '--only', name],
     read: (output) => ({
       findings: failuresIn(output, repeat),
       summary: /^ +(longest time without a successful write: .*? s);/m.exec(output)?.[1] ?? 'did not end',
@@ -142,7 +135,7 @@ export function soakStep(minutes: number): Step {
   const flags = ['--minutes', String(minutes)];
   return {
     name: `soak of ${minutes} minutes`,
-    args: () => [...TYPESCRIPT, 'test/verification/soak/main.ts', ...flags],
+    args: () => ['test/verification/soak/main.ts', ...flags],
     read: (output) => ({
       findings: failuresIn(output, `npm run soak -- ${flags.join(' ')}`),
       summary: /^\S+ heaps of history, .*$/m.exec(output)?.[0] ?? 'did not end',
@@ -153,7 +146,7 @@ export function soakStep(minutes: number): Step {
 export function quietSoakStep(): Step {
   return {
     name: 'quiet soak',
-    args: () => [...TYPESCRIPT, 'test/verification/soak/quiet.ts'],
+    args: () => ['test/verification/soak/quiet.ts'],
     read: (output) => ({
       findings: failuresIn(output, 'npm run soak:quiet'),
       summary: output.match(/^\d+ entries, .*$/gm)?.at(-1) ?? 'did not end',
@@ -169,7 +162,7 @@ export function kubernetesStep(): Step {
   const repeat = 'npm run test:kubernetes';
   return {
     name: 'real Kubernetes',
-    args: () => [...TYPESCRIPT, 'test/verification/kubernetes/main.ts'],
+    args: () => ['test/verification/kubernetes/main.ts'],
     read: (output) => ({
       findings: failuresIn(output, repeat),
       summary: /^\d+ steps passed, \d+ failed$/m.exec(output)?.[0] ?? 'did not end',
@@ -181,7 +174,7 @@ export function kubernetesStep(): Step {
 export function benchStep(what: string, rounds: string, flags: readonly string[] = []): Step {
   return {
     name: `bench ${what}`,
-    args: () => ['--import', 'tsx', 'test/verification/bench/main.ts', what, '--rounds', rounds, ...flags],
+    args: () => ['test/verification/bench/main.ts', what, '--rounds', rounds, ...flags],
     read: (output) => ({
       findings: verdictsIn(output, 'MISSED').map((missed) => ({
         what: `bench ${what}: ${missed}`,

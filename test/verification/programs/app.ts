@@ -1,11 +1,11 @@
 /** Starts and closes the processes of a program. Each process runs all services. */
-import type { Client } from '../../../client/index.js';
-import { codeOfError } from '../../harness/error-codes.js';
-import { runCallback } from './callback.js';
-import { checkDrain, checkRejection, checkResolution, checkWait, type Invocation, TIMEOUT_SLACK_MS } from './checks.js';
-import { mayBeLate, mayStayOpenMs } from './exceptions.js';
-import { recipeOf } from './recipes.js';
-import { type App, OwnError, type ServiceRun, type World } from './world.js';
+import type { Client } from '../../../client/index.ts';
+import { codeOfError } from '../../harness/error-codes.ts';
+import { runCallback } from './callback.ts';
+import { checkDrain, checkRejection, checkResolution, checkWait, type Invocation, TIMEOUT_SLACK_MS } from './checks.ts';
+import { mayBeLate, mayStayOpenMs } from './exceptions.ts';
+import { recipeOf } from './recipes.ts';
+import { type App, OwnError, type ServiceRun, type World } from './world.ts';
 
 const RETRY_MS = 2_500;
 const CLOSE_TIMEOUT_MS = 5_000;

@@ -1,9 +1,9 @@
 /** Compares the results of a plan on two releases. */
-import type { Harm } from './harms.js';
-import type { Plan } from './plan.js';
-import type { Product } from './product.js';
-import { type Result, runPlan } from './run.js';
-import { isSame } from './world.js';
+import type { Harm } from './harms.ts';
+import type { Plan } from './plan.ts';
+import type { Product } from './product.ts';
+import { type Result, runPlan } from './run.ts';
+import { isSame } from './world.ts';
 
 /**
  * Releases send different messages, so the same seed can give a lock to different processes. A harm therefore counts

@@ -1,7 +1,7 @@
 /** The `block` fault: a callback sends a write, and its process then stops for longer than the call timeout. */
-import { codeOfError } from '../../harness/error-codes.js';
-import { type Fault, type Service, uses } from './plan.js';
-import { type Call, type World } from './world.js';
+import { codeOfError } from '../../harness/error-codes.ts';
+import { type Fault, type Service, uses } from './plan.ts';
+import { type Call, type World } from './world.ts';
 
 /** Selects the service whose next callback step starts the block. */
 export function prepareBlock(world: World, { ms, target }: Fault): void {

@@ -1,15 +1,15 @@
 /** The callback of every recipe: it acts out a behavior, and records what happens. */
-import { codeOfError } from '../../harness/error-codes.js';
-import { takeDueBlock, writeInBlock } from './blocks.js';
-import { checkLoss, checkOwnership, checkStart, type Invocation } from './checks.js';
-import { closeAfterWork, registerCloser } from './closers.js';
-import { APPROVAL_KEY } from './inputs.js';
-import { runLoop } from './loops.js';
-import { type Behavior, RECORDED, uses } from './plan.js';
-import { quitsNow, seesStop } from './quits.js';
-import { checkProgress, checkStall, hangsForGood, reportProgress } from './stalls.js';
-import { runNested, takeStep } from './steps.js';
-import { type Call, callsFor, OwnError, type Work, type World } from './world.js';
+import { codeOfError } from '../../harness/error-codes.ts';
+import { takeDueBlock, writeInBlock } from './blocks.ts';
+import { checkLoss, checkOwnership, checkStart, type Invocation } from './checks.ts';
+import { closeAfterWork, registerCloser } from './closers.ts';
+import { APPROVAL_KEY } from './inputs.ts';
+import { runLoop } from './loops.ts';
+import { type Behavior, RECORDED, uses } from './plan.ts';
+import { quitsNow, seesStop } from './quits.ts';
+import { checkProgress, checkStall, hangsForGood, reportProgress } from './stalls.ts';
+import { runNested, takeStep } from './steps.ts';
+import { type Call, callsFor, OwnError, type Work, type World } from './world.ts';
 
 const STEP_MS = 2_000;
 const CALM: Behavior = { ms: 0, obeys: 'stopSignal' };

@@ -1,15 +1,15 @@
 /** Runs programs on clients with deliberate bugs, which the generator must report. */
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { type Client, QuorateError, workSet } from '../../../client/index.js';
-import { testCluster, type TestProcess } from '../../../testing/index.js';
-import { compare } from './baseline.js';
-import { drawPlan } from './draw.js';
-import { ABORT, BLOCK, CLOSE, correct, planOf, STALLS } from './fixture.js';
-import { CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan } from './plan.js';
-import type { Product } from './product.js';
-import { type Result, runPlan } from './run.js';
-import { shrink } from './shrink.js';
+import { type Client, QuorateError, workSet } from '../../../client/index.ts';
+import { testCluster, type TestProcess } from '../../../testing/index.ts';
+import { compare } from './baseline.ts';
+import { drawPlan } from './draw.ts';
+import { ABORT, BLOCK, CLOSE, correct, planOf, STALLS } from './fixture.ts';
+import { CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan } from './plan.ts';
+import type { Product } from './product.ts';
+import { type Result, runPlan } from './run.ts';
+import { shrink } from './shrink.ts';
 
 type Bug = (client: Client, process: TestProcess) => unknown;
 type Callback = (argument: unknown) => Promise<unknown>;

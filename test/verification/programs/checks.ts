@@ -1,11 +1,11 @@
 /** The rules of the recipe contract that are checked while a program runs. */
-import { codeOfError } from '../../harness/error-codes.js';
-import * as allowed from './exceptions.js';
-import { checkPredecessors } from './ended-runs.js';
-import { checkGroupOrder, checkLimit } from './groups.js';
-import { checkItemStart } from './items.js';
-import { DISRUPTIONS, HANDLES, hasFault, LOCK_RUNS, OUTAGES, RECORDED, uses, WORKERS } from './plan.js';
-import { checkReturn } from './stalls.js';
+import { codeOfError } from '../../harness/error-codes.ts';
+import * as allowed from './exceptions.ts';
+import { checkPredecessors } from './ended-runs.ts';
+import { checkGroupOrder, checkLimit } from './groups.ts';
+import { checkItemStart } from './items.ts';
+import { DISRUPTIONS, HANDLES, hasFault, LOCK_RUNS, OUTAGES, RECORDED, uses, WORKERS } from './plan.ts';
+import { checkReturn } from './stalls.ts';
 import {
   type App,
   type Call,
@@ -15,7 +15,7 @@ import {
   resourceOf,
   type ServiceRun,
   type World,
-} from './world.js';
+} from './world.ts';
 
 /** The time that a call may take after its `timeout`. `close` documents one second. */
 export const TIMEOUT_SLACK_MS = 1_100;

@@ -1,8 +1,8 @@
 /** Checks the recipes with hand-written plans, for cases that few seeds draw. */
 import { describe, expect, it } from 'vitest';
-import { ABORT, BLOCK, CLOSE, correct, planOf, STALLS } from './fixture.js';
-import { type Fault, RECORDED, STOP_CHECKS, WITH_CALLBACK, WORKERS } from './plan.js';
-import { runPlan } from './run.js';
+import { ABORT, BLOCK, CLOSE, correct, planOf, STALLS } from './fixture.ts';
+import { type Fault, RECORDED, STOP_CHECKS, WITH_CALLBACK, WORKERS } from './plan.ts';
+import { runPlan } from './run.ts';
 
 describe('a loop that an error has left running', () => {
   const losesNestedLock: Fault = { kind: 'path', at: 2_000, ms: 13_000, target: 0 };

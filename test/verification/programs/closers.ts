@@ -1,7 +1,7 @@
 /** The ways in which a callback closes its own client. */
 import { AsyncResource } from 'node:async_hooks';
-import type { Behavior } from './plan.js';
-import type { App, Call, World } from './world.js';
+import type { Behavior } from './plan.ts';
+import type { App, Call, World } from './world.ts';
 
 /** Each `close` starts a successor, which would close again without this limit. */
 const APPS_MAX = 5;

@@ -1,8 +1,8 @@
 /** `schedule-failing` for lost runs, across a restart of the member. */
 import { expect, it, onTestFinished } from 'vitest';
-import type { Client } from '../../../client/index.js';
-import type { VirtualCluster } from '../../../testing/cluster.js';
-import { addWorkChecks, loadCheckedProduct } from './findings/cluster.js';
+import type { Client } from '../../../client/index.ts';
+import type { VirtualCluster } from '../../../testing/cluster.ts';
+import { addWorkChecks, loadCheckedProduct } from './findings/cluster.ts';
 
 const product = await loadCheckedProduct('.');
 const MINUTE = 60_000;

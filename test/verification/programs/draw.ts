@@ -1,7 +1,7 @@
 /** Draws the plan of a seed. */
-import type { Random } from '../../../server/lib/random.js';
-import { chance, pick, streamOf } from '../../../testing/virtual/draws.js';
-import { OPTIONS } from './options.js';
+import type { Random } from '../../../server/lib/random.ts';
+import { chance, pick, streamOf } from '../../../testing/virtual/draws.ts';
+import { OPTIONS } from './options.ts';
 import {
   type Behavior,
   CLOSERS,
@@ -23,7 +23,7 @@ import {
   STOP_CHECKS,
   STOPS,
   uses,
-} from './plan.js';
+} from './plan.ts';
 
 /** Services share a cluster, whose start and heartbeats would otherwise be most of the cost. */
 const SERVICES = 8;

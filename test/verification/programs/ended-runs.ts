@@ -1,7 +1,7 @@
 /** Checks that nothing of a finished term or a failed run keeps working, and that a lock's release aborts no signal. */
-import * as allowed from './exceptions.js';
-import { uses, WORKERS } from './plan.js';
-import { type Call, isAborted, resourceOf, type World } from './world.js';
+import * as allowed from './exceptions.ts';
+import { uses, WORKERS } from './plan.ts';
+import { type Call, isAborted, resourceOf, type World } from './world.ts';
 
 /** Whether the callback has ended in a way that aborts both of its signals. */
 export function abortsSignals({ service, endedAt, error, isInterrupted }: Call): boolean {

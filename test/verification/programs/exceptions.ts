@@ -2,9 +2,9 @@
  * The cases in which a check does not apply. Each quotes its section of contributing/recipe-contract.md,
  * and a test compares the quotes with that page.
  */
-import { codeOfError } from '../../harness/error-codes.js';
-import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
-import { type App, type Call, OwnError, type World } from './world.js';
+import { codeOfError } from '../../harness/error-codes.ts';
+import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.ts';
+import { type App, type Call, OwnError, type World } from './world.ts';
 
 /** Contract, Signals: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
 export function mayBeEvicted(plan: Plan, { options }: Service): boolean {

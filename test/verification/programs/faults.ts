@@ -1,12 +1,12 @@
 /** Applies the faults of a plan. */
-import type { TestMember } from '../../../testing/index.js';
-import { retire } from './app.js';
-import { prepareBlock } from './blocks.js';
-import { queueOf } from './inputs.js';
-import { editItem } from './items.js';
-import { type Fault, isEdit, isScheduleEdit } from './plan.js';
-import { editSchedule, jobOfItem } from './schedules.js';
-import type { App, World } from './world.js';
+import type { TestMember } from '../../../testing/index.ts';
+import { retire } from './app.ts';
+import { prepareBlock } from './blocks.ts';
+import { queueOf } from './inputs.ts';
+import { editItem } from './items.ts';
+import { type Fault, isEdit, isScheduleEdit } from './plan.ts';
+import { editSchedule, jobOfItem } from './schedules.ts';
+import type { App, World } from './world.ts';
 
 type Repair = (() => void) | void;
 

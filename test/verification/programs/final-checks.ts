@@ -1,15 +1,15 @@
 /** The checks after the faults: every service recovers, the cluster's records are true, and `close` leaves nothing. */
-import { codeOfError } from '../../harness/error-codes.js';
-import { checkSignalsAborted } from './ended-runs.js';
-import * as allowed from './exceptions.js';
-import { leasesOf } from './faults.js';
-import { blocksGroups } from './groups.js';
-import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.js';
-import { runsCurrentItems } from './items.js';
-import { cronItem, PARTITIONS } from './recipes.js';
-import { checkCompletedJobs, hasRunLatestDueTimes, itemOfJob } from './schedules.js';
-import { hangsForGood } from './stalls.js';
-import { type App, type Call, callsFor, isDone, isHeld, type ServiceRun, type World } from './world.js';
+import { codeOfError } from '../../harness/error-codes.ts';
+import { checkSignalsAborted } from './ended-runs.ts';
+import * as allowed from './exceptions.ts';
+import { leasesOf } from './faults.ts';
+import { blocksGroups } from './groups.ts';
+import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.ts';
+import { runsCurrentItems } from './items.ts';
+import { cronItem, PARTITIONS } from './recipes.ts';
+import { checkCompletedJobs, hasRunLatestDueTimes, itemOfJob } from './schedules.ts';
+import { hangsForGood } from './stalls.ts';
+import { type App, type Call, callsFor, isDone, isHeld, type ServiceRun, type World } from './world.ts';
 
 const POLL_MS = 2_000;
 const RECOVERY_MS_MAX = 120_000;

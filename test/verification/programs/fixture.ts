@@ -1,5 +1,5 @@
 /** The parts of hand-written plans, and the product without deliberate bugs. */
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
 import {
   extendLock,
   isLockLost,
@@ -9,11 +9,11 @@ import {
   reportProgress,
   whenHeld,
   workSet,
-} from '../../../client/index.js';
-import { fenced } from '../../../client/integrations/fence/index.js';
-import { testCluster } from '../../../testing/index.js';
-import type { Behavior, Fault, Options, Plan, Recipe } from './plan.js';
-import type { Product } from './product.js';
+} from '../../../client/index.ts';
+import { fenced } from '../../../client/integrations/fence/index.ts';
+import { testCluster } from '../../../testing/index.ts';
+import type { Behavior, Fault, Options, Plan, Recipe } from './plan.ts';
+import type { Product } from './product.ts';
 
 export const correct: Product = {
   version: '1.0.0',

@@ -1,8 +1,8 @@
 /** The checks of a queue's groups and of its `globalConcurrency`. */
-import * as allowed from './exceptions.js';
-import { groupOf } from './inputs.js';
-import { isScheduleEdit, type Plan } from './plan.js';
-import { type Call, callsFor, isDone, isHeld, type ServiceRun, type World } from './world.js';
+import * as allowed from './exceptions.ts';
+import { groupOf } from './inputs.ts';
+import { isScheduleEdit, type Plan } from './plan.ts';
+import { type Call, callsFor, isDone, isHeld, type ServiceRun, type World } from './world.ts';
 
 /** Returns the plan whose queues have no groups, limit or schedules. Its other draws stay the same. */
 export function withPlainQueues(plan: Plan): Plan {

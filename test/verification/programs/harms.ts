@@ -1,7 +1,7 @@
 /** Measures results that the contract allows, but that must not get worse from one release to the next. */
-import { RECORDED, uses } from './plan.js';
-import { CRON_PERIOD_MS } from './recipes.js';
-import { callsFor, OwnError, type ServiceRun } from './world.js';
+import { RECORDED, uses } from './plan.ts';
+import { CRON_PERIOD_MS } from './recipes.ts';
+import { callsFor, OwnError, type ServiceRun } from './world.ts';
 
 /** A takeover is much later if the difference exceeds the default TTL. */
 const TAKEOVER_TOLERANCE_MS = 10_000;

@@ -1,7 +1,7 @@
 /** The jobs and keys that queues and feeds consume. */
-import type { Client, Queue, StandardSchema } from '../../../client/index.js';
-import type { Service } from './plan.js';
-import type { World } from './world.js';
+import type { Client, Queue, StandardSchema } from '../../../client/index.ts';
+import type { Service } from './plan.ts';
+import type { World } from './world.ts';
 
 export const INPUT_PREFIX = 'input/';
 /** Callbacks that end with `watch` wait for a write to this key. */

@@ -1,8 +1,8 @@
 /** The keys that work sets run, their edits during a program, and the checks that are specific to items. */
-import type { Client, StandardSchema, WorkSet } from '../../../client/index.js';
-import { WRITE } from './inputs.js';
-import type { Fault, Service } from './plan.js';
-import { type Call, callsFor, isHeld, type ServiceRun, type World } from './world.js';
+import type { Client, StandardSchema, WorkSet } from '../../../client/index.ts';
+import { WRITE } from './inputs.ts';
+import type { Fault, Service } from './plan.ts';
+import { type Call, callsFor, isHeld, type ServiceRun, type World } from './world.ts';
 
 const PREFIX = 'items/';
 /** The items from `FIRST_ITEMS` on exist only after an edit. */

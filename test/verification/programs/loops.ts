@@ -1,8 +1,8 @@
 /** The parallel loop of a callback, which acts like a second branch of `Promise.all`: the end of the work does not end it. */
-import { abortsSignals, mayNotKnow } from './ended-runs.js';
-import type { Behavior } from './plan.js';
-import { seesStop } from './quits.js';
-import { type Call, hasSuccessor, type World } from './world.js';
+import { abortsSignals, mayNotKnow } from './ended-runs.ts';
+import type { Behavior } from './plan.ts';
+import { seesStop } from './quits.ts';
+import { type Call, hasSuccessor, type World } from './world.ts';
 
 const LOOP_MS = 700;
 

@@ -2,21 +2,21 @@
 import { setMaxListeners } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { compare } from './baseline.js';
-import { drawPlan } from './draw.js';
-import { loadCheckedProduct } from './findings/cluster.js';
-import { drawPlan as drawFindingsPlan } from './findings/draw.js';
-import type { Plan as FindingsPlan } from './findings/plan.js';
-import { runPlan as runFindingsPlan } from './findings/run.js';
-import { shrink as shrinkFindingsPlan } from './findings/shrink.js';
-import { withPlainQueues } from './groups.js';
-import type { Plan } from './plan.js';
-import { hasGroupsAndSchedules, loadProduct } from './product.js';
-import { type Result, runPlan } from './run.js';
-import { drawPlan as drawSharedPlan, type Plan as SharedPlan, smallerPlans } from './shared-locks/plan.js';
-import { runPlan as runSharedPlan } from './shared-locks/run.js';
-import { reduce, type Runner, shrink } from './shrink.js';
-import type { Finding } from './world.js';
+import { compare } from './baseline.ts';
+import { drawPlan } from './draw.ts';
+import { loadCheckedProduct } from './findings/cluster.ts';
+import { drawPlan as drawFindingsPlan } from './findings/draw.ts';
+import type { Plan as FindingsPlan } from './findings/plan.ts';
+import { runPlan as runFindingsPlan } from './findings/run.ts';
+import { shrink as shrinkFindingsPlan } from './findings/shrink.ts';
+import { withPlainQueues } from './groups.ts';
+import type { Plan } from './plan.ts';
+import { hasGroupsAndSchedules, loadProduct } from './product.ts';
+import { type Result, runPlan } from './run.ts';
+import { drawPlan as drawSharedPlan, type Plan as SharedPlan, smallerPlans } from './shared-locks/plan.ts';
+import { runPlan as runSharedPlan } from './shared-locks/run.ts';
+import { reduce, type Runner, shrink } from './shrink.ts';
+import type { Finding } from './world.ts';
 
 type AnyPlan = Plan | FindingsPlan | SharedPlan;
 

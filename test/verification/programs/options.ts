@@ -1,5 +1,5 @@
 /** The options that programs pass to recipes. */
-import { HANDLES, LOCK_RUNS, LONG_GRACE_MS, type Recipe, RECIPES, WITH_CALLBACK } from './plan.js';
+import { HANDLES, LOCK_RUNS, LONG_GRACE_MS, type Recipe, RECIPES, WITH_CALLBACK } from './plan.ts';
 
 interface DrawnOption {
   readonly name: string;

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import type { LeaseDefinition } from '../../../proto/gen/etcd/lease.ts';
 import type {
   extendLock,
   isLockLost,
@@ -11,9 +11,9 @@ import type {
   releaseLock,
   whenHeld,
   workSet,
-} from '../../../client/index.js';
-import type { fenced } from '../../../client/integrations/fence/index.js';
-import type { testCluster } from '../../../testing/index.js';
+} from '../../../client/index.ts';
+import type { fenced } from '../../../client/integrations/fence/index.ts';
+import type { testCluster } from '../../../testing/index.ts';
 
 export interface Product {
   readonly version: string;

@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { isGate } from '../../harness/seed.js';
-import { programsStep } from '../nightly/steps.js';
-import { CHOSEN_PLANS } from './findings/chosen-plans.js';
-import { drawPlan } from './draw.js';
-import { withPlainQueues } from './groups.js';
-import { isEdit } from './plan.js';
+import { isGate } from '../../harness/seed.ts';
+import { programsStep } from '../nightly/steps.ts';
+import { CHOSEN_PLANS } from './findings/chosen-plans.ts';
+import { drawPlan } from './draw.ts';
+import { withPlainQueues } from './groups.ts';
+import { isEdit } from './plan.ts';
 
 /** A seed takes about a second. */
 const SEEDS = isGate ? 12 : 80;
@@ -13,7 +13,7 @@ const FINDINGS_SEEDS = isGate ? 4 : 40;
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
 function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {
-  const args = ['--import', 'tsx', 'test/verification/programs/main.ts', ...flags];
+  const args = ['test/verification/programs/main.ts', ...flags];
   return new Promise((resolve) => {
     execFile(process.execPath, args, (error, stdout, stderr) =>
       resolve({ code: error ? error.code : 0, output: stdout + stderr }),

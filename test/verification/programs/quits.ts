@@ -1,7 +1,7 @@
 /** The ways in which a callback sees its stop without throwing. */
-import { APPROVAL_KEY } from './inputs.js';
-import type { Behavior } from './plan.js';
-import { type Call, isAborted } from './world.js';
+import { APPROVAL_KEY } from './inputs.ts';
+import type { Behavior } from './plan.ts';
+import { type Call, isAborted } from './world.ts';
 
 /** Reads `stopSignal.aborted` as the callback's own code. */
 export function seesStop(call: Call): boolean {

@@ -1,12 +1,12 @@
 /** Calls each recipe as an application would. */
-import type { Grant, Mutex, Op } from '../../../client/index.js';
-import { checkOnceResult } from './checks.js';
-import { INPUT_PREFIX, queueOf } from './inputs.js';
-import { workSetOf } from './items.js';
-import { type Recipe, STARTS_AT } from './plan.js';
-import { itemOfJob } from './schedules.js';
-import { withCleanup } from './steps.js';
-import type { App, ServiceRun, Work, World } from './world.js';
+import type { Grant, Mutex, Op } from '../../../client/index.ts';
+import { checkOnceResult } from './checks.ts';
+import { INPUT_PREFIX, queueOf } from './inputs.ts';
+import { workSetOf } from './items.ts';
+import { type Recipe, STARTS_AT } from './plan.ts';
+import { itemOfJob } from './schedules.ts';
+import { withCleanup } from './steps.ts';
+import type { App, ServiceRun, Work, World } from './world.ts';
 
 export const PARTITIONS = 3;
 export const CRON_PERIOD_MS = 15_000;

@@ -1,16 +1,16 @@
 /** Runs a plan on a test cluster. */
 import { setImmediate } from 'node:timers/promises';
-import { codeOfError } from '../../harness/error-codes.js';
-import { startApp } from './app.js';
-import { applyFaults } from './faults.js';
-import { checkRecovery, checkShutdown } from './final-checks.js';
-import { type Harm, harmsOf } from './harms.js';
-import { produce } from './inputs.js';
-import { addFirstItems } from './items.js';
-import { type Plan, STARTS_AT } from './plan.js';
-import type { Product } from './product.js';
-import { addFirstSchedules } from './schedules.js';
-import { type Finding, World } from './world.js';
+import { codeOfError } from '../../harness/error-codes.ts';
+import { startApp } from './app.ts';
+import { applyFaults } from './faults.ts';
+import { checkRecovery, checkShutdown } from './final-checks.ts';
+import { type Harm, harmsOf } from './harms.ts';
+import { produce } from './inputs.ts';
+import { addFirstItems } from './items.ts';
+import { type Plan, STARTS_AT } from './plan.ts';
+import type { Product } from './product.ts';
+import { addFirstSchedules } from './schedules.ts';
+import { type Finding, World } from './world.ts';
 
 const FIRST_INPUTS = 6;
 /** Callbacks keep their behaviors for this long after the last fault, while the clients reconnect. */

@@ -1,9 +1,9 @@
 /** The schedules of a queue, their edits during a program, and the checks of the jobs that they add. */
-import type { Revision, Timing } from '../../../client/index.js';
-import { codeOfError } from '../../harness/error-codes.js';
-import { FIRST_SCHEDULED_ITEM, queueOf, WRITE } from './inputs.js';
-import { type Fault, STARTS_AT } from './plan.js';
-import { callsFor, isDone, type ServiceRun, type World } from './world.js';
+import type { Revision, Timing } from '../../../client/index.ts';
+import { codeOfError } from '../../harness/error-codes.ts';
+import { FIRST_SCHEDULED_ITEM, queueOf, WRITE } from './inputs.ts';
+import { type Fault, STARTS_AT } from './plan.ts';
+import { callsFor, isDone, type ServiceRun, type World } from './world.ts';
 
 /** The schedules from `FIRST_SCHEDULES` on exist only after an edit. */
 const FIRST_SCHEDULES = 2;

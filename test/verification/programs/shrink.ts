@@ -1,6 +1,6 @@
 /** Reduces a plan to the parts that a finding needs. */
-import type { Plan, Service } from './plan.js';
-import { type Finding, isSame } from './world.js';
+import type { Plan, Service } from './plan.ts';
+import { type Finding, isSame } from './world.ts';
 
 /** A removal changes who wins each race, so the largest removal is tried with this many cluster seeds. */
 const SCHEDULES = 6;

@@ -1,7 +1,7 @@
 /** The progress that callbacks report, and the checks of `progressTimeout`. */
-import * as allowed from './exceptions.js';
-import { LONG_GRACE_MS, uses } from './plan.js';
-import { type Call, callsFor, isAborted, type World } from './world.js';
+import * as allowed from './exceptions.ts';
+import { LONG_GRACE_MS, uses } from './plan.ts';
+import { type Call, callsFor, isAborted, type World } from './world.ts';
 
 /** The client starts its timer shortly before the callback. */
 const TIMER_SLACK_MS = 1;

@@ -1,8 +1,8 @@
 /** The calls that a callback makes while it works, and the recipes that it nests. */
-import type { Grant } from '../../../client/index.js';
-import { checkOwnership } from './checks.js';
-import type { Behavior } from './plan.js';
-import { type Call, resourceOf, type Work, type World } from './world.js';
+import type { Grant } from '../../../client/index.ts';
+import { checkOwnership } from './checks.ts';
+import type { Behavior } from './plan.ts';
+import { type Call, resourceOf, type Work, type World } from './world.ts';
 
 export async function takeStep(world: World, call: Call, step: NonNullable<Behavior['step']>): Promise<unknown> {
   const { client, process } = call.app;

@@ -1,9 +1,9 @@
 /** The state of one run: its processes, and the record of what their callbacks did. */
 import { AsyncResource } from 'node:async_hooks';
-import type { Client, Grant, Op } from '../../../client/index.js';
-import type { TestCluster, TestProcess } from '../../../testing/index.js';
-import type { Plan, Service } from './plan.js';
-import type { Product } from './product.js';
+import type { Client, Grant, Op } from '../../../client/index.ts';
+import type { TestCluster, TestProcess } from '../../../testing/index.ts';
+import type { Plan, Service } from './plan.ts';
+import type { Product } from './product.ts';
 
 export interface Finding {
   readonly check: string;
@@ -134,13 +134,16 @@ export class World {
   dueBlock: { readonly service: ServiceRun; readonly ms: number; readonly startsBy: number } | undefined;
   /** True after the checks of the recovery. */
   isEnding = false;
+  readonly product: Product;
+  readonly plan: Plan;
+  readonly cluster: TestCluster;
+  readonly operator: Client;
 
-  constructor(
-    readonly product: Product,
-    readonly plan: Plan,
-    readonly cluster: TestCluster,
-    readonly operator: Client,
-  ) {
+  constructor(product: Product, plan: Plan, cluster: TestCluster, operator: Client) {
+    this.product = product;
+    this.plan = plan;
+    this.cluster = cluster;
+    this.operator = operator;
     this.services = plan.services.map((service) => ({
       ...service,
       calls: [],

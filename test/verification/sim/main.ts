@@ -3,27 +3,27 @@
  * violation and 2 for an invalid command line.
  */
 import { readFileSync } from 'node:fs';
-import { runOrFail } from './runner/failed-run.js';
+import { runOrFail } from './runner/failed-run.ts';
 import {
   type MainOptions,
   parseMainOptions,
   type PlanSource,
   type RunManyOptions,
   USAGE,
-} from './runner/main-options.js';
-import { minimize } from './runner/minimize.js';
-import { parsePlan, planText } from './plan/plan-file.js';
-import type { Plan } from './plan/plan-types.js';
-import { drawPlan } from './plan/draw-plan.js';
-import { seedsOf } from './plan/profiles.js';
-import { Progress } from './runner/progress.js';
-import { failureText, planLine, verdictLine } from './runner/report-lines.js';
-import { Totals } from './runner/report-totals.js';
-import { runMany, simulatorProgram } from './runner/run-many.js';
-import { SerialRuns } from './runner/run-many-serial.js';
-import type { SeedResult } from './runner/seed-result.js';
-import { readSeeds, recordSeed } from './runner/seeds-file.js';
-import { UsageError } from './runner/usage-error.js';
+} from './runner/main-options.ts';
+import { minimize } from './runner/minimize.ts';
+import { parsePlan, planText } from './plan/plan-file.ts';
+import type { Plan } from './plan/plan-types.ts';
+import { drawPlan } from './plan/draw-plan.ts';
+import { seedsOf } from './plan/profiles.ts';
+import { Progress } from './runner/progress.ts';
+import { failureText, planLine, verdictLine } from './runner/report-lines.ts';
+import { Totals } from './runner/report-totals.ts';
+import { runMany, simulatorProgram } from './runner/run-many.ts';
+import { SerialRuns } from './runner/run-many-serial.ts';
+import type { SeedResult } from './runner/seed-result.ts';
+import { readSeeds, recordSeed } from './runner/seeds-file.ts';
+import { UsageError } from './runner/usage-error.ts';
 
 // Exit quietly when the reader closes the pipe, as `head` does.
 process.stdout.on('error', () => process.exit());
@@ -82,7 +82,7 @@ async function runAll(options: RunManyOptions): Promise<boolean> {
 
 async function trace(plan: Plan): Promise<boolean> {
   // Only a trace runs in this process, and unbundled, so that its stack traces name source files.
-  const { runPlan } = await import('./runner/run-seed.js');
+  const { runPlan } = await import('./runner/run-seed.ts');
   console.log(`plan ${planLine(plan)}`);
   const result = await runOrFail(plan, () => runPlan(plan, { trace: (line) => console.log(line) }));
   console.log(verdictLine(result));

@@ -1,12 +1,12 @@
 /** Short simulations with hand-picked faults, for quick feedback. sim.long.test.ts runs fully random plans. */
 import { expect, it } from 'vitest';
-import { firstSeed, runs } from '../../harness/seed.js';
-import { runPlan } from './bundled.js';
-import { drawPlan } from './plan/draw-plan.js';
-import { REFUSAL_SEEDS } from './plan/draw-refusals.js';
-import { WRONG_CLOCK_SEEDS } from './plan/draw-member-clocks.js';
-import { DISCONNECT_SEEDS_FROM } from './plan/draw-recipes.js';
-import type { Plan } from './plan/plan-types.js';
+import { firstSeed, runs } from '../../harness/seed.ts';
+import { runPlan } from './bundled.ts';
+import { drawPlan } from './plan/draw-plan.ts';
+import { REFUSAL_SEEDS } from './plan/draw-refusals.ts';
+import { WRONG_CLOCK_SEEDS } from './plan/draw-member-clocks.ts';
+import { DISCONNECT_SEEDS_FROM } from './plan/draw-recipes.ts';
+import type { Plan } from './plan/plan-types.ts';
 
 const RUNS = runs({ always: 2, nightly: 20 });
 /** Key-value clients only, and a log so short that a lagging member needs a snapshot. */

@@ -6,27 +6,27 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { FAILOVER_SEEDS, FAILURES, TWO_SLOW_LEADERS_SEEDS_FROM } from './plan/draw-failover.js';
+import { FAILOVER_SEEDS, FAILURES, TWO_SLOW_LEADERS_SEEDS_FROM } from './plan/draw-failover.ts';
 import {
   drawScenario,
   LOCK_DRILL_CYCLE,
   LOCK_DRILL_SEEDS,
   TAKEOVER_CYCLE,
   TAKEOVER_SEEDS_FROM,
-} from './plan/draw-lock-drill.js';
-import { OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM } from './plan/draw-outages.js';
-import { CROWD_SEEDS } from './plan/draw-crowd.js';
-import { FLEET_SEEDS } from './plan/draw-fleet.js';
-import { OVERLOAD_SEEDS } from './plan/draw-overload.js';
-import { drawPlan } from './plan/draw-plan.js';
-import { FAULT_KINDS } from './plan/plan-types.js';
-import { failureText } from './runner/report-lines.js';
-import { runMany, simulatorProgram } from './runner/run-many.js';
-import { RECIPE_SEEDS } from './plan/draw-recipes.js';
-import { ACTIONS } from './recipes/recipe-process.js';
-import { WORK_COUNTERS } from './recipes/work-process.js';
-import type { SeedResult } from './runner/seed-result.js';
-import { readSeeds } from './runner/seeds-file.js';
+} from './plan/draw-lock-drill.ts';
+import { OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM } from './plan/draw-outages.ts';
+import { CROWD_SEEDS } from './plan/draw-crowd.ts';
+import { FLEET_SEEDS } from './plan/draw-fleet.ts';
+import { OVERLOAD_SEEDS } from './plan/draw-overload.ts';
+import { drawPlan } from './plan/draw-plan.ts';
+import { FAULT_KINDS } from './plan/plan-types.ts';
+import { failureText } from './runner/report-lines.ts';
+import { runMany, simulatorProgram } from './runner/run-many.ts';
+import { RECIPE_SEEDS } from './plan/draw-recipes.ts';
+import { ACTIONS } from './recipes/recipe-process.ts';
+import { WORK_COUNTERS } from './recipes/work-process.ts';
+import type { SeedResult } from './runner/seed-result.ts';
+import { readSeeds } from './runner/seeds-file.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 /** Seeds from here on can draw every kind of fault. */
@@ -118,7 +118,7 @@ const FLOORS = {
 
 /** Runs a script and returns its output. Rejects, with that output, unless the exit code is 0. */
 async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
-  const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx', file, ...args];
+  const nodeArgs = [file, ...args];
   const options = { cwd: ROOT, env: { ...process.env, CI: 'true', ...env }, timeout: 15 * MINUTE_MS };
   return promisify(execFile)(process.execPath, nodeArgs, options);
 }

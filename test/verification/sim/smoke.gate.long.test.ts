@@ -1,16 +1,16 @@
 /** The simulator seeds of the gate. sim.long.test.ts has the full suite. */
 import { expect, it } from 'vitest';
-import { EXPIRING_LOCK_SEEDS } from './plan/draw-expiring-locks.js';
-import { FAILOVER_SEEDS } from './plan/draw-failover.js';
-import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
-import { LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
-import { drawPlan } from './plan/draw-plan.js';
-import { QUEUE_GROUP_SEEDS } from './plan/draw-queue-groups.js';
-import { RECIPE_SEEDS } from './plan/draw-recipes.js';
-import { BACKUP_SEEDS, RESTORE_SEEDS } from './plan/draw-restore.js';
-import { failureText } from './runner/report-lines.js';
-import { runMany, simulatorProgram } from './runner/run-many.js';
-import type { SeedResult } from './runner/seed-result.js';
+import { EXPIRING_LOCK_SEEDS } from './plan/draw-expiring-locks.ts';
+import { FAILOVER_SEEDS } from './plan/draw-failover.ts';
+import { FULL_STORE_SEEDS } from './plan/draw-full-store.ts';
+import { LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.ts';
+import { drawPlan } from './plan/draw-plan.ts';
+import { QUEUE_GROUP_SEEDS } from './plan/draw-queue-groups.ts';
+import { RECIPE_SEEDS } from './plan/draw-recipes.ts';
+import { BACKUP_SEEDS, RESTORE_SEEDS } from './plan/draw-restore.ts';
+import { failureText } from './runner/report-lines.ts';
+import { runMany, simulatorProgram } from './runner/run-many.ts';
+import type { SeedResult } from './runner/seed-result.ts';
 
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const FULL_STORE_FLOORS = {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { requirePeer } from '../../harness/etcd.js';
-import { MetricHistory } from './alerts.js';
+import { requirePeer } from '../../harness/etcd.ts';
+import { MetricHistory } from './alerts.ts';
 
 it.runIf(requirePeer('promtool')).each([
   ['election', []],

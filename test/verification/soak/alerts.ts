@@ -1,6 +1,6 @@
 /** Records the members' metrics once a minute, and evaluates the shipped alert rules over them with promtool. */
 import { readFileSync } from 'node:fs';
-import { runRuleTest, sharedRules } from '../../deploy/monitoring/rule-test.js';
+import { runRuleTest, sharedRules } from '../../deploy/monitoring/rule-test.ts';
 
 const NAMES_IN_RULES = new Set(readFileSync(sharedRules, 'utf8').match(/\w+/g));
 

@@ -7,9 +7,9 @@
 import { execFileSync } from 'node:child_process';
 import { cpus } from 'node:os';
 import { parseArgs } from 'node:util';
-import { aligned } from '../bench/report.js';
-import { type Sample, soak } from './soak.js';
-import { failuresOf, figuresOf, slownessByThird } from './verdict.js';
+import { aligned } from '../bench/report.ts';
+import { type Sample, soak } from './soak.ts';
+import { failuresOf, figuresOf, slownessByThird } from './verdict.ts';
 
 const HISTORY_MULTIPLE_MIN = 10;
 /** The test kills a worker that holds locks, and this alert exists to report that. */

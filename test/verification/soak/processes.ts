@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type ClusterMember, settleTimeoutMs, until } from '../../harness/cluster.js';
+import { type ClusterMember, settleTimeoutMs, until } from '../../harness/cluster.ts';
 
 export type Counts = Readonly<Record<string, number>>;
 
@@ -31,11 +31,13 @@ export function sumCounts(all: readonly Counts[]): Counts {
 export class Worker {
   #child: ChildProcess | undefined;
   #earlier = { counts: {} as Counts, failures: {} as Counts, cpuSeconds: 0 };
+  private readonly script: string;
+  private readonly env: Readonly<Record<string, string>>;
 
-  constructor(
-    private readonly script: string,
-    private readonly env: Readonly<Record<string, string>>,
-  ) {}
+  constructor(script: string, env: Readonly<Record<string, string>>) {
+    this.script = script;
+    this.env = env;
+  }
 
   async start(): Promise<void> {
     this.#child = fork(this.script, { env: this.env, execArgv: ['--expose-gc', '--max-old-space-size=128'] });
@@ -83,8 +85,11 @@ export class Worker {
 
 export class Member {
   #earlierCpuSeconds = 0;
+  private readonly member: ClusterMember;
 
-  constructor(private readonly member: ClusterMember) {}
+  constructor(member: ClusterMember) {
+    this.member = member;
+  }
 
   get name(): string {
     return this.member.name;

@@ -6,10 +6,10 @@
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { createConfig } from '../../../server/config/config.js';
-import { type Cluster, settleTimeoutMs, until, withCluster } from '../../harness/cluster.js';
-import { quorateMain } from '../../harness/etcd.js';
-import { type RunningProcess, startProcess } from '../../harness/process.js';
+import { createConfig } from '../../../server/config/config.ts';
+import { type Cluster, settleTimeoutMs, until, withCluster } from '../../harness/cluster.ts';
+import { quorateMain } from '../../harness/etcd.ts';
+import { type RunningProcess, startProcess } from '../../harness/process.ts';
 
 const MIB = 1024 * 1024;
 const RSS_MIB_MAX = 250;

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { withCluster } from '../../harness/cluster.js';
+import { withCluster } from '../../harness/cluster.ts';
 
 /** Compiled and discarded code would change the size of the heap. */
 const NODE_ARGS = [

@@ -1,7 +1,7 @@
 /** The short form of `npm run soak`. It ends after a count of work, and checks no duration or size. */
 import { expect, it } from 'vitest';
-import { soak } from './soak.js';
-import { failuresOf } from './verdict.js';
+import { soak } from './soak.ts';
+import { failuresOf } from './verdict.ts';
 
 it('in a soak test with restarts, an application gets no error while the MVCC history grows to twice the heap size', async () => {
   const progress = ({ counts }: { counts: Readonly<Record<string, number>> }): number =>

@@ -3,11 +3,11 @@ import { copyFile, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect } from '../../../client/index.js';
-import { type Cluster, withCluster } from '../../harness/cluster.js';
-import { pack, unpackPackage } from '../../harness/package.js';
-import { MetricHistory } from './alerts.js';
-import { type Counts, Member, type MemberSample, sumCounts, Worker, type WorkerSample } from './processes.js';
+import { type Client, connect } from '../../../client/index.ts';
+import { type Cluster, withCluster } from '../../harness/cluster.ts';
+import { pack, unpackPackage } from '../../harness/package.ts';
+import { MetricHistory } from './alerts.ts';
+import { type Counts, Member, type MemberSample, sumCounts, Worker, type WorkerSample } from './processes.ts';
 
 const SAMPLE_MS = 2_000;
 /** A run fails after this long without an order. Otherwise a run that counts orders would never end. */

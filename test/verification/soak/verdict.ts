@@ -1,6 +1,6 @@
 /** Judges a soak test: whether anything failed, and whether its resource use has leveled off. */
-import type { Usage } from './processes.js';
-import type { Sample, SoakResult } from './soak.js';
+import type { Usage } from './processes.ts';
+import type { Sample, SoakResult } from './soak.ts';
 
 const WORK = [
   'orders',

@@ -2,15 +2,15 @@
  * Acquires an expiring lock. A request needs a lease only to wait, so no lease removes a request that has been granted.
  * The client must release each request that it gives up, and does so before its next one, which has the same owner.
  */
-import type { CallOptions } from '../../../calls/caller.js';
-import { retryLoop } from '../../../calls/retry-loop.js';
-import type { LeaseTerms } from '../../../core/lease-terms.js';
-import { isQuorateError, QuorateError } from '../../../core/quorate-error.js';
-import { onAbort } from '../../../lib/on-abort.js';
-import { grantExtend, grantRelease, type ReleaseFlags } from '../../../wire/grant-wire.js';
-import type { LeaseUse } from '../../runtime/lease-pool.js';
-import { isUnavailableOrBusy, withRetries } from '../../runtime/retry.js';
-import { isLoss, underLease, underSharedLease } from '../../runtime/under-lease.js';
+import type { CallOptions } from '../../../calls/caller.ts';
+import { retryLoop } from '../../../calls/retry-loop.ts';
+import type { LeaseTerms } from '../../../core/lease-terms.ts';
+import { isQuorateError, QuorateError } from '../../../core/quorate-error.ts';
+import { onAbort } from '../../../lib/on-abort.ts';
+import { grantExtend, grantRelease, type ReleaseFlags } from '../../../wire/grant-wire.ts';
+import type { LeaseUse } from '../../runtime/lease-pool.ts';
+import { isUnavailableOrBusy, withRetries } from '../../runtime/retry.ts';
+import { isLoss, underLease, underSharedLease } from '../../runtime/under-lease.ts';
 import {
   type AcquireCall,
   type Attempt,
@@ -19,15 +19,15 @@ import {
   queued,
   STARTS_LATER,
   withdrawalOf,
-} from '../acquire.js';
-import { ExpiringGrant } from './expiring-grant.js';
-import type { Grant } from '../grant.js';
-import { readValues } from '../grant-values.js';
-import { LockDuration, remainingMsOf, validityFor } from './lock-duration.js';
-import type { LockDeps } from '../self-waits.js';
-import type { RequestedDuration } from './expiring-locks.js';
-import { LockLeaseUse } from '../release.js';
-import { isTimeout } from '../timeout-reason.js';
+} from '../acquire.ts';
+import { ExpiringGrant } from './expiring-grant.ts';
+import type { Grant } from '../grant.ts';
+import { readValues } from '../grant-values.ts';
+import { LockDuration, remainingMsOf, validityFor } from './lock-duration.ts';
+import type { LockDeps } from '../self-waits.ts';
+import type { RequestedDuration } from './expiring-locks.ts';
+import { LockLeaseUse } from '../release.ts';
+import { isTimeout } from '../timeout-reason.ts';
 
 /** A call fails after this many grants that had expired before the client could use them. */
 const LATE_GRANTS_MAX = 3;

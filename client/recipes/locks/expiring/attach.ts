@@ -2,22 +2,22 @@
  * Creates a handle of an expiring lock that another process has acquired. Only an extension gives the client a deadline that
  * is certainly before the cluster's, and protects the lock from the withdrawal of a request that has timed out.
  */
-import { ownCopy } from '#common/own-copy.js';
-import { CoordinationDefinition, type GrantEntry } from '@quorate/proto/quorate/v1/coordination.js';
-import type { CallOptions } from '../../../calls/caller.js';
-import { timeLeft } from '../../../calls/waiting.js';
-import { checkObject } from '../../../core/argument-types.js';
-import { checkMs } from '../../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../../core/option-names.js';
-import { invalidArgument, isQuorateError, QuorateError, unsupportedByEtcd } from '../../../core/quorate-error.js';
-import { isUnavailableOrBusy, withRetries } from '../../runtime/retry.js';
-import { ExpiringGrant } from './expiring-grant.js';
-import { checkOwner, durationOf } from './expiry-options.js';
-import type { Grant } from '../grant.js';
-import { NO_VALUES } from '../grant-values.js';
-import { LockDuration, remainingMsOf, type Validity } from './lock-duration.js';
-import type { LockDeps } from '../self-waits.js';
-import type { ExtendLockOptions } from './expiring-locks.js';
+import { ownCopy } from '../../../../common/own-copy.ts';
+import { CoordinationDefinition, type GrantEntry } from '../../../../proto/gen/quorate/v1/coordination.ts';
+import type { CallOptions } from '../../../calls/caller.ts';
+import { timeLeft } from '../../../calls/waiting.ts';
+import { checkObject } from '../../../core/argument-types.ts';
+import { checkMs } from '../../../core/numbers.ts';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../../core/option-names.ts';
+import { invalidArgument, isQuorateError, QuorateError, unsupportedByEtcd } from '../../../core/quorate-error.ts';
+import { isUnavailableOrBusy, withRetries } from '../../runtime/retry.ts';
+import { ExpiringGrant } from './expiring-grant.ts';
+import { checkOwner, durationOf } from './expiry-options.ts';
+import type { Grant } from '../grant.ts';
+import { NO_VALUES } from '../grant-values.ts';
+import { LockDuration, remainingMsOf, type Validity } from './lock-duration.ts';
+import type { LockDeps } from '../self-waits.ts';
+import type { ExtendLockOptions } from './expiring-locks.ts';
 
 /** The holder of an expiring lock, as a member reports it. */
 interface Holder extends Pick<GrantEntry, 'attempt' | 'owner'> {

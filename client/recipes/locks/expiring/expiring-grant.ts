@@ -2,15 +2,15 @@
  * The handle of an expiring lock. Another process can extend the lock beyond the handle's deadline, so the holder's release
  * must reach the cluster even if the handle is lost.
  */
-import type { CallOptions } from '../../../calls/caller.js';
-import { timeLeft, withTimeout } from '../../../calls/waiting.js';
-import { CALL_OPTIONS, usableOptions } from '../../../core/option-names.js';
-import { isQuorateError, isUnavailable, type QuorateError } from '../../../core/quorate-error.js';
-import { onAbort } from '../../../lib/on-abort.js';
-import { grantRelease } from '../../../wire/grant-wire.js';
-import { isUnavailableOrBusy, withRetries } from '../../runtime/retry.js';
-import { Grant, type GrantArgs, type GrantState } from '../grant.js';
-import type { LockDuration } from './lock-duration.js';
+import type { CallOptions } from '../../../calls/caller.ts';
+import { timeLeft, withTimeout } from '../../../calls/waiting.ts';
+import { CALL_OPTIONS, usableOptions } from '../../../core/option-names.ts';
+import { isQuorateError, isUnavailable, type QuorateError } from '../../../core/quorate-error.ts';
+import { onAbort } from '../../../lib/on-abort.ts';
+import { grantRelease } from '../../../wire/grant-wire.ts';
+import { isUnavailableOrBusy, withRetries } from '../../runtime/retry.ts';
+import { Grant, type GrantArgs, type GrantState } from '../grant.ts';
+import type { LockDuration } from './lock-duration.ts';
 
 interface ExpiringGrantArgs extends Omit<GrantArgs, 'use' | 'keep'> {
   readonly deps: GrantArgs['deps'] & { readonly timeoutMs: number };

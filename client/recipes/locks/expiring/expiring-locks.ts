@@ -1,16 +1,16 @@
 /** Extends and releases expiring locks by their owner ID, and keeps this client's handles of those locks in step. */
-import type { LoggerDeps } from '../../../lib/logger.js';
-import type { CallOptions } from '../../../calls/caller.js';
-import { timeLeft } from '../../../calls/waiting.js';
-import { checkObject } from '../../../core/argument-types.js';
-import { CALL_OPTIONS, checkOptions, usableOptions } from '../../../core/option-names.js';
-import { onAbort } from '../../../lib/on-abort.js';
-import { grantExtend, grantReleaseOwned } from '../../../wire/grant-wire.js';
-import type { EventDeps } from '../await-event.js';
-import { checkOwner, durationOf } from './expiry-options.js';
-import type { Grant } from '../grant.js';
-import { earlierOf, type LockDuration, type Validity, validityFor } from './lock-duration.js';
-import { enclosingGrants } from '../run-under.js';
+import type { LoggerDeps } from '../../../lib/logger.ts';
+import type { CallOptions } from '../../../calls/caller.ts';
+import { timeLeft } from '../../../calls/waiting.ts';
+import { checkObject } from '../../../core/argument-types.ts';
+import { CALL_OPTIONS, checkOptions, usableOptions } from '../../../core/option-names.ts';
+import { onAbort } from '../../../lib/on-abort.ts';
+import { grantExtend, grantReleaseOwned } from '../../../wire/grant-wire.ts';
+import type { EventDeps } from '../await-event.ts';
+import { checkOwner, durationOf } from './expiry-options.ts';
+import type { Grant } from '../grant.ts';
+import { earlierOf, type LockDuration, type Validity, validityFor } from './lock-duration.ts';
+import { enclosingGrants } from '../run-under.ts';
 
 /** Options of `releaseLock`. */
 export interface ReleaseLockOptions extends CallOptions {

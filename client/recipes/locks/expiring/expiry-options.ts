@@ -1,7 +1,7 @@
 /** The options that make a lock expire, and their validation. */
-import { DURATION_MS_MAX } from '#common/lock-duration.js';
-import { invalid } from '../../../core/numbers.js';
-import { invalidArgument } from '../../../core/quorate-error.js';
+import { DURATION_MS_MAX } from '../../../../common/lock-duration.ts';
+import { invalid } from '../../../core/numbers.ts';
+import { invalidArgument } from '../../../core/quorate-error.ts';
 
 /** Options of `mutex` and `multiLock` for a lock that ends after a fixed time, like a lock in Redis. */
 export interface ExpiryOptions {

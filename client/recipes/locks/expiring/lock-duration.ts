@@ -1,10 +1,10 @@
 /** The client's deadline for an expiring lock, in the form of a lease that is never renewed and unknown to the cluster. */
-import { Lease, type LeaseArgs } from '../../../api/lease.js';
-import type { HeldLease } from '../../../calls/stream/kept-lease.js';
-import { leaseIdFrom, type Revision } from '../../../core/ids.js';
-import { CLOCK_DRIFT, type Moment } from '../../../core/lease-deadline.js';
-import type { Clock, Timer } from '../../../lib/clock.js';
-import { onAbort } from '../../../lib/on-abort.js';
+import { Lease, type LeaseArgs } from '../../../api/lease.ts';
+import type { HeldLease } from '../../../calls/stream/kept-lease.ts';
+import { leaseIdFrom, type Revision } from '../../../core/ids.ts';
+import { CLOCK_DRIFT, type Moment } from '../../../core/lease-deadline.ts';
+import type { Clock, Timer } from '../../../lib/clock.ts';
+import { onAbort } from '../../../lib/on-abort.ts';
 
 export type DurationDeps = Omit<LeaseArgs['deps'], 'leaseKeeper'>;
 

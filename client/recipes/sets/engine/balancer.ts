@@ -1,13 +1,13 @@
 /** Decides which items one worker claims next, and how many it hands over. */
-import type { LeaseId } from '../../../core/ids.js';
-import { BATCH_OPS } from '../../workers/worker.js';
-import { earlyLimits, isMissingWorkers } from './expected-workers.js';
-import type { FreeItems, Origin } from './free-items.js';
-import type { SetSpec } from './item-source.js';
-import { Pins } from './pins.js';
-import { Placement } from './placement.js';
-import type { SetBoard } from './set-board.js';
-import { type Seats, sharesOf, sliceOf } from './shares.js';
+import type { LeaseId } from '../../../core/ids.ts';
+import { BATCH_OPS } from '../../workers/worker.ts';
+import { earlyLimits, isMissingWorkers } from './expected-workers.ts';
+import type { FreeItems, Origin } from './free-items.ts';
+import type { SetSpec } from './item-source.ts';
+import { Pins } from './pins.ts';
+import { Placement } from './placement.ts';
+import type { SetBoard } from './set-board.ts';
+import { type Seats, sharesOf, sliceOf } from './shares.ts';
 
 /**
  * How long a free item waits for the worker that the plan names, before any worker takes it. The plan's worker may be dead.

@@ -2,10 +2,10 @@
  * Decides whether a worker is to blame for the failures of its items. The evidence is the items that were healthy until they
  * failed here. An item that fails on the next worker too is no evidence, so a broken item or database blames no worker for long.
  */
-import { SERIES_GAP_MS } from '#common/work-outcomes.js';
-import { Probation } from './probation.js';
-import { outlastMs } from './recovery.js';
-import type { Entry } from './set-board.js';
+import { SERIES_GAP_MS } from '../../../../common/work-outcomes.ts';
+import { Probation } from './probation.ts';
+import { outlastMs } from './recovery.ts';
+import type { Entry } from './set-board.ts';
 
 /** The wait before a trial. Its maximum, a trial and the handovers together stay below half an hour. */
 const PROBATION = { baseMs: 30_000, maxMs: 480_000 } as const;

@@ -4,15 +4,15 @@
  * once. The waiting worker reads that write, and the owners of each item, from the history. After any failure,
  * the reservation lasts its TTL.
  */
-import { parseJsonObject } from '#common/recipes/fields.js';
-import { put } from '../../../api/txn.js';
-import type { Watch } from '../../../api/watch.js';
-import { type LeaseId, revision } from '../../../core/ids.js';
-import { messageOf } from '../../../core/quorate-error.js';
-import { leaseGrant, leaseRevoke, randomLeaseId } from '../../../wire/lease-wire.js';
-import type { WatchEvent } from '../../../wire/watch-wire.js';
-import type { RangeMirror } from '../../runtime/range-mirror.js';
-import type { WorkDeps, Worker } from '../../workers/worker.js';
+import { parseJsonObject } from '../../../../common/recipes/fields.ts';
+import { put } from '../../../api/txn.ts';
+import type { Watch } from '../../../api/watch.ts';
+import { type LeaseId, revision } from '../../../core/ids.ts';
+import { messageOf } from '../../../core/quorate-error.ts';
+import { leaseGrant, leaseRevoke, randomLeaseId } from '../../../wire/lease-wire.ts';
+import type { WatchEvent } from '../../../wire/watch-wire.ts';
+import type { RangeMirror } from '../../runtime/range-mirror.ts';
+import type { WorkDeps, Worker } from '../../workers/worker.ts';
 
 const DEPARTED = 'departed/';
 /** Beyond this many leases, further departures are ignored. */

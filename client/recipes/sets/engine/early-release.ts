@@ -1,11 +1,11 @@
 /** Releases the items of a stopping worker as their callbacks return, so that a slow callback holds up only its own item. */
-import { del } from '../../../api/txn.js';
-import { ChangeSignal } from '../../../calls/change-signal.js';
-import { pause } from '../../../calls/waiting.js';
-import { BATCH_OPS, type Worker } from '../../workers/worker.js';
-import type { ItemRun } from './item-run.js';
-import { ownerKey, workerKey } from './set-keys.js';
-import { isStillOwned } from './set-writer.js';
+import { del } from '../../../api/txn.ts';
+import { ChangeSignal } from '../../../calls/change-signal.ts';
+import { pause } from '../../../calls/waiting.ts';
+import { BATCH_OPS, type Worker } from '../../workers/worker.ts';
+import type { ItemRun } from './item-run.ts';
+import { ownerKey, workerKey } from './set-keys.ts';
+import { isStillOwned } from './set-writer.ts';
 
 /** If all callbacks return within this time, the revocation of the lease releases their items in one write. */
 const TOGETHER_MS = 250;

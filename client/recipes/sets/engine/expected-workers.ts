@@ -2,8 +2,8 @@
  * Distinguishes a restart from a surge deploy. While fewer workers run than expected, free items are reserved for
  * the missing workers. Each worker stores the expected number in its record, so the number outlives a deploy.
  */
-import type { WorkerRecord } from '#common/recipes/sets.js';
-import type { LeaseId } from '../../../core/ids.js';
+import type { WorkerRecord } from '../../../../common/recipes/sets.ts';
+import type { LeaseId } from '../../../core/ids.ts';
 
 /** The running workers, from the newest to the oldest. */
 export type Workers = ReadonlyMap<LeaseId, WorkerRecord>;

@@ -1,5 +1,5 @@
 /** Decides which failures of an item are stored and logged. An item can fail for weeks, and each write adds history. */
-import type { ItemFailure } from '#common/recipes/sets.js';
+import type { ItemFailure } from '../../../../common/recipes/sets.ts';
 
 /** The first failures decide whether the item is a finding. */
 const FIRST_FAILURES = 4;

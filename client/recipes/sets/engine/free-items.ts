@@ -1,4 +1,4 @@
-import { SortedList } from '../../../lib/sorted-list.js';
+import { SortedList } from '../../../lib/sorted-list.ts';
 
 /**
  * Why an item has no owner.

@@ -1,6 +1,6 @@
 /** Tracks a worker's stalled callbacks until they end. They need a restart if the worker is suspect, or has too many. */
-import type { SupervisorDeps } from '../../supervision/owned.js';
-import type { SetSpec } from './item-source.js';
+import type { SupervisorDeps } from '../../supervision/owned.ts';
+import type { SetSpec } from './item-source.ts';
 
 /** An item runs again beside its hung callbacks. With this many in a worker, the items that have one wait for a restart. */
 export const HUNG_ITEMS_MAX = 10_000;

@@ -1,10 +1,10 @@
 /** The settings and items that a partition set or work set supplies to the workers that share their items. */
-import type { WorkerRecord } from '#common/recipes/sets.js';
-import type { CallbackTrace } from '../../supervision/callback-trace.js';
-import type { CallbackReport } from '../../reports/work-reports.js';
-import type { Worker } from '../../workers/worker.js';
-import type { Assignment } from '../../workers/assignment.js';
-import type { SetPolicy } from './set-policy.js';
+import type { WorkerRecord } from '../../../../common/recipes/sets.ts';
+import type { CallbackTrace } from '../../supervision/callback-trace.ts';
+import type { CallbackReport } from '../../reports/work-reports.ts';
+import type { Worker } from '../../workers/worker.ts';
+import type { Assignment } from '../../workers/assignment.ts';
+import type { SetPolicy } from './set-policy.ts';
 
 /** The items that exist. Each has an ID, which is one segment of a key. */
 export interface ItemSource {

@@ -1,13 +1,13 @@
 /** The items of one worker. It starts and ends their runs as the board changes, and lists the writes that they need. */
-import { type ItemFailure, TRIED_MAX } from '#common/recipes/sets.js';
-import { waitAtMost } from '../../../calls/waiting.js';
-import { POLICIES } from '../../../core/callback-fate.js';
-import { messageOf } from '../../../core/quorate-error.js';
-import { BATCH_OPS } from '../../workers/worker.js';
-import { releaseEarly } from './early-release.js';
-import { ItemRun, type RunHost } from './item-run.js';
-import { Placement } from './placement.js';
-import type { SetBoard } from './set-board.js';
+import { type ItemFailure, TRIED_MAX } from '../../../../common/recipes/sets.ts';
+import { waitAtMost } from '../../../calls/waiting.ts';
+import { POLICIES } from '../../../core/callback-fate.ts';
+import { messageOf } from '../../../core/quorate-error.ts';
+import { BATCH_OPS } from '../../workers/worker.ts';
+import { releaseEarly } from './early-release.ts';
+import { ItemRun, type RunHost } from './item-run.ts';
+import { Placement } from './placement.ts';
+import type { SetBoard } from './set-board.ts';
 
 /** An item tries another worker after this many errors in a row on one. The number grows once all workers have tried it. */
 const ERRORS_PER_WORKER = { min: 3, max: 128 } as const;

@@ -1,7 +1,7 @@
-import type { ItemFailure } from '#common/recipes/sets.js';
-import type { BackoffPolicy } from '../../../core/backoff.js';
-import { BoundedMap } from '../../../lib/bounded-map.js';
-import { Probation } from './probation.js';
+import type { ItemFailure } from '../../../../common/recipes/sets.ts';
+import type { BackoffPolicy } from '../../../core/backoff.ts';
+import { BoundedMap } from '../../../lib/bounded-map.ts';
+import { Probation } from './probation.ts';
 
 /** How long an item stays, by the reason of its arrival: it was overdue, or has failed only on other workers. */
 const PIN_MS = { overdue: 30_000, error: 1_800_000, invalid: 1_800_000 } as const;

@@ -1,7 +1,7 @@
 /** Decides which worker tries a failing item next. Every worker computes the same answer from the same keys. */
-import { type ItemFailure, TRIED_MAX } from '#common/recipes/sets.js';
-import type { LeaseId } from '../../../core/ids.js';
-import type { SetBoard } from './set-board.js';
+import { type ItemFailure, TRIED_MAX } from '../../../../common/recipes/sets.ts';
+import type { LeaseId } from '../../../core/ids.ts';
+import type { SetBoard } from './set-board.ts';
 
 interface Candidate {
   readonly id: LeaseId;

@@ -1,4 +1,4 @@
-import { backoffDelayMs, type BackoffPolicy } from '../../../core/backoff.js';
+import { backoffDelayMs, type BackoffPolicy } from '../../../core/backoff.ts';
 
 /** A probation starts at its minimum again if the previous one ended this long ago. */
 const FORGOTTEN_MS = 1_800_000;

@@ -1,6 +1,6 @@
 /** Decides how long a run must last to show that an item, or a worker on trial, works again. */
-import type { ItemFailure } from '#common/recipes/sets.js';
-import { recoveryMsAfter, SERIES_GAP_MS } from '#common/work-outcomes.js';
+import type { ItemFailure } from '../../../../common/recipes/sets.ts';
+import { recoveryMsAfter, SERIES_GAP_MS } from '../../../../common/work-outcomes.ts';
 
 /** The assumed time in which a run meets a fault that has begun after its start. */
 const NOTICE_MS = 60_000;

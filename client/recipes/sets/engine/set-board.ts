@@ -7,13 +7,13 @@ import {
   OWNERS,
   type WorkerRecord,
   WORKERS,
-} from '#common/recipes/sets.js';
-import type { LeaseId } from '../../../core/ids.js';
-import type { KeyValue } from '../../../wire/key-value.js';
-import type { Workers } from './expected-workers.js';
-import { FreeItems, type Origin } from './free-items.js';
-import type { ItemSource, SetSpec } from './item-source.js';
-import { failureKey, ownerKey } from './set-keys.js';
+} from '../../../../common/recipes/sets.ts';
+import type { LeaseId } from '../../../core/ids.ts';
+import type { KeyValue } from '../../../wire/key-value.ts';
+import type { Workers } from './expected-workers.ts';
+import { FreeItems, type Origin } from './free-items.ts';
+import type { ItemSource, SetSpec } from './item-source.ts';
+import { failureKey, ownerKey } from './set-keys.ts';
 
 export interface StoredFailure extends ItemFailure {
   readonly lease: LeaseId | undefined;

@@ -1,6 +1,6 @@
 /** Builds the keys of a set from its prefix. */
-import { FAILURES, OWNERS, WORKERS } from '#common/recipes/sets.js';
-import type { LeaseId } from '../../../core/ids.js';
+import { FAILURES, OWNERS, WORKERS } from '../../../../common/recipes/sets.ts';
+import type { LeaseId } from '../../../core/ids.ts';
 
 export function workerKey(prefix: string, lease: LeaseId): string {
   return `${prefix}${WORKERS}${lease}`;

@@ -1,5 +1,5 @@
 /** The rules in which partition sets and work sets differ. */
-import type { BackoffPolicy } from '../../../core/backoff.js';
+import type { BackoffPolicy } from '../../../core/backoff.ts';
 
 export interface SetPolicy {
   /** Whether a worker may run an item while its stalled callback for that item still runs. */

@@ -2,24 +2,24 @@
  * Shares the items of a partition set or work set among workers. There is no coordinator: each worker follows the set's keys,
  * which are on the workers' leases, and releases or claims items until it has its share.
  */
-import { encodeWorker, type WorkerRecord } from '#common/recipes/sets.js';
-import { traceWork } from '../../../api/tracing.js';
-import { del, put } from '../../../api/txn.js';
-import { ChangeSignal } from '../../../calls/change-signal.js';
-import { invalidArgument } from '../../../core/quorate-error.js';
-import { RangeMirror } from '../../runtime/range-mirror.js';
-import { lost, runWorker, type WorkDeps, type Worker, type WorkerOptions } from '../../workers/worker.js';
-import { Balancer } from './balancer.js';
-import { Blame } from './blame.js';
-import { Departures } from './departures.js';
-import { inheritExpected, stableAfterMs, type Workers } from './expected-workers.js';
-import { HungCallbacks } from './hung-callbacks.js';
-import type { ItemSource, SetSpec } from './item-source.js';
-import { OwnedItems } from './owned-items.js';
-import { SetBoard } from './set-board.js';
-import { ownerKey, workerKey } from './set-keys.js';
-import { SetWriter } from './set-writer.js';
-import { isReserving, WorkerHistory } from './worker-history.js';
+import { encodeWorker, type WorkerRecord } from '../../../../common/recipes/sets.ts';
+import { traceWork } from '../../../api/tracing.ts';
+import { del, put } from '../../../api/txn.ts';
+import { ChangeSignal } from '../../../calls/change-signal.ts';
+import { invalidArgument } from '../../../core/quorate-error.ts';
+import { RangeMirror } from '../../runtime/range-mirror.ts';
+import { lost, runWorker, type WorkDeps, type Worker, type WorkerOptions } from '../../workers/worker.ts';
+import { Balancer } from './balancer.ts';
+import { Blame } from './blame.ts';
+import { Departures } from './departures.ts';
+import { inheritExpected, stableAfterMs, type Workers } from './expected-workers.ts';
+import { HungCallbacks } from './hung-callbacks.ts';
+import type { ItemSource, SetSpec } from './item-source.ts';
+import { OwnedItems } from './owned-items.ts';
+import { SetBoard } from './set-board.ts';
+import { ownerKey, workerKey } from './set-keys.ts';
+import { SetWriter } from './set-writer.ts';
+import { isReserving, WorkerHistory } from './worker-history.ts';
 
 /** How often a worker that is blamed, or has hung callbacks, checks whether that has ended. */
 const BLAME_CHECK_MS = 1_000;

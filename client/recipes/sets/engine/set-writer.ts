@@ -1,16 +1,16 @@
 /** Sends a worker's writes to the keys of its set. A write that an alarm refuses must not hold up the worker's other writes. */
-import { encodeFailure, hasLastingWait, type ItemFailure } from '#common/recipes/sets.js';
-import { cmp, type Condition, del, type Op, put } from '../../../api/txn.js';
-import { pause } from '../../../calls/waiting.js';
-import { revision } from '../../../core/ids.js';
-import { messageOf } from '../../../core/quorate-error.js';
-import { warnEveryMinute } from '../../../lib/logger.js';
-import type { RangeMirror } from '../../runtime/range-mirror.js';
-import { isTransient, withRetries } from '../../runtime/retry.js';
-import { ALARM_PAUSE_MS, isAlarm, type Worker } from '../../workers/worker.js';
-import type { Assignment } from '../../workers/assignment.js';
-import type { SetBoard } from './set-board.js';
-import { failureKey, ownerKey, workerKey } from './set-keys.js';
+import { encodeFailure, hasLastingWait, type ItemFailure } from '../../../../common/recipes/sets.ts';
+import { cmp, type Condition, del, type Op, put } from '../../../api/txn.ts';
+import { pause } from '../../../calls/waiting.ts';
+import { revision } from '../../../core/ids.ts';
+import { messageOf } from '../../../core/quorate-error.ts';
+import { warnEveryMinute } from '../../../lib/logger.ts';
+import type { RangeMirror } from '../../runtime/range-mirror.ts';
+import { isTransient, withRetries } from '../../runtime/retry.ts';
+import { ALARM_PAUSE_MS, isAlarm, type Worker } from '../../workers/worker.ts';
+import type { Assignment } from '../../workers/assignment.ts';
+import type { SetBoard } from './set-board.ts';
+import { failureKey, ownerKey, workerKey } from './set-keys.ts';
 
 interface Ownership {
   readonly id: string;

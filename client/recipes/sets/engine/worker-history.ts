@@ -5,13 +5,13 @@
  * leases have expired, the first worker to return is the oldest. While its record has `returning`, every worker claims
  * only its former items. If any other worker has kept its lease, that worker is older, and nothing is reserved.
  */
-import type { Lease } from '../../../api/lease.js';
-import type { LeaseId } from '../../../core/ids.js';
-import { onAbort } from '../../../lib/on-abort.js';
-import { BATCH_OPS, type Worker } from '../../workers/worker.js';
-import { announceDeparture } from './departures.js';
-import type { Workers } from './expected-workers.js';
-import type { Entry } from './set-board.js';
+import type { Lease } from '../../../api/lease.ts';
+import type { LeaseId } from '../../../core/ids.ts';
+import { onAbort } from '../../../lib/on-abort.ts';
+import { BATCH_OPS, type Worker } from '../../workers/worker.ts';
+import { announceDeparture } from './departures.ts';
+import type { Workers } from './expected-workers.ts';
+import type { Entry } from './set-board.ts';
 
 /** Beyond this many lost leases, the oldest is left to expire. */
 const LOST_LEASES_MAX = 4;

@@ -21,10 +21,10 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ClusterEvent, LookResponse, Renewal } from "../v1/diagnosis.js";
-import { WorkOutcome } from "../v1/report.js";
-import { RaftMessage } from "./raft.js";
-import { MemberRecord, StateSum } from "./storage.js";
+import { ClusterEvent, LookResponse, Renewal } from "../v1/diagnosis.ts";
+import { WorkOutcome } from "../v1/report.ts";
+import { RaftMessage } from "./raft.ts";
+import { MemberRecord, StateSum } from "./storage.ts";
 
 export const protobufPackage = "quorate.internal";
 

@@ -3,8 +3,8 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { GrantWish, LeaseGrantCommand, Permission, RangeQuery } from "./command.js";
-import { ConfState, SnapshotMeta } from "./raft.js";
+import { GrantWish, LeaseGrantCommand, Permission, RangeQuery } from "./command.ts";
+import { ConfState, SnapshotMeta } from "./raft.ts";
 
 export const protobufPackage = "quorate.internal";
 

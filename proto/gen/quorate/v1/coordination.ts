@@ -17,7 +17,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ResponseHeader } from "../../etcd/header.js";
+import { ResponseHeader } from "../../etcd/header.ts";
 
 export const protobufPackage = "quorate.v1";
 

@@ -15,8 +15,8 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ResponseHeader } from "../../etcd/header.js";
-import { ReportRequest, ReportResponse } from "./report.js";
+import { ResponseHeader } from "../../etcd/header.ts";
+import { ReportRequest, ReportResponse } from "./report.ts";
 
 export const protobufPackage = "quorate.v1";
 

@@ -15,8 +15,8 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ResponseHeader } from "../../etcd/header.js";
-import { Event } from "../../etcd/mvcc.js";
+import { ResponseHeader } from "../../etcd/header.ts";
+import { Event } from "../../etcd/mvcc.ts";
 
 export const protobufPackage = "quorate.v1";
 

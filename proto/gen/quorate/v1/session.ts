@@ -25,7 +25,7 @@ import {
   RangeResponse,
   TxnRequest,
   TxnResponse,
-} from "../../etcd/kv.js";
+} from "../../etcd/kv.ts";
 import {
   LeaseGrantRequest,
   LeaseGrantResponse,
@@ -35,7 +35,7 @@ import {
   LeaseRevokeResponse,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
-} from "../../etcd/lease.js";
+} from "../../etcd/lease.ts";
 import {
   GrantAcquireRequest,
   GrantAcquireResponse,
@@ -48,7 +48,7 @@ import {
   GrantReleaseOwnedRequest,
   GrantReleaseRequest,
   GrantReleaseResponse,
-} from "./coordination.js";
+} from "./coordination.ts";
 
 export const protobufPackage = "quorate.v1";
 

@@ -1,6 +1,6 @@
 /** Constructors for the CORRUPTION errors about engine files. */
-import { systemErrorCode } from '../../files.js';
-import { EngineError } from '../engine.js';
+import { systemErrorCode } from '../../files.ts';
+import { EngineError } from '../engine.ts';
 
 /** Returns the error for a file that is corrupt at byte offset `at`. */
 export function corruptFile(file: string, at: number): EngineError {

@@ -1,5 +1,5 @@
 /** CRC-32C, the checksum that LevelDB and RocksDB use in their files. */
-import { CRC_START, crcOver, crcTables } from '../../../lib/crc.js';
+import { CRC_START, crcOver, crcTables } from '../../../lib/crc.ts';
 
 export const CRC32C = crcTables(0x82f6_3b78);
 

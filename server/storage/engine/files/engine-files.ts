@@ -6,20 +6,20 @@
 import { existsSync } from 'node:fs';
 import { access, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifExists } from '../../files.js';
-import { type Damage, EngineError, type EngineIterator, type EngineOp, type KeyRange, type Pause } from '../engine.js';
-import { corruptFile, corruptionError } from './corruption.js';
-import { EngineFolder, type FolderNames } from './engine-folder.js';
-import { FreshTables } from './fresh-tables.js';
-import { HeldStore } from './held-store.js';
-import { LiveWal } from './live-wal.js';
-import { RestartFiles } from './restart-files.js';
-import { type Flush, WalRepair } from './wal-repair.js';
-import { WalSequence, repeatedOp } from './wal-sequence.js';
-import type { Table, TornTail } from './manifest.js';
-import { readSyncMark, SyncMark } from './sync-mark.js';
-import type { TableFile } from './table-cursor.js';
-import { findCorruptionInTable } from './table-file.js';
+import { ifExists } from '../../files.ts';
+import { type Damage, EngineError, type EngineIterator, type EngineOp, type KeyRange, type Pause } from '../engine.ts';
+import { corruptFile, corruptionError } from './corruption.ts';
+import { EngineFolder, type FolderNames } from './engine-folder.ts';
+import { FreshTables } from './fresh-tables.ts';
+import { HeldStore } from './held-store.ts';
+import { LiveWal } from './live-wal.ts';
+import { RestartFiles } from './restart-files.ts';
+import { type Flush, WalRepair } from './wal-repair.ts';
+import { WalSequence, repeatedOp } from './wal-sequence.ts';
+import type { Table, TornTail } from './manifest.ts';
+import { readSyncMark, SyncMark } from './sync-mark.ts';
+import type { TableFile } from './table-cursor.ts';
+import { findCorruptionInTable } from './table-file.ts';
 
 export interface EngineFilesDeps {
   /** An attempt to open the engine that always fails, and changes no data. It fails with LOCKED if the engine is open. */

@@ -2,10 +2,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifExists, isMissing } from '../../files.js';
-import { corruptFile, corruptionError } from './corruption.js';
-import { type Manifest, readManifest } from './manifest.js';
-import type { TableFile } from './table-cursor.js';
+import { ifExists, isMissing } from '../../files.ts';
+import { corruptFile, corruptionError } from './corruption.ts';
+import { type Manifest, readManifest } from './manifest.ts';
+import type { TableFile } from './table-cursor.ts';
 
 const LOG = /^(\d+)\.log$/;
 const TABLE = /^(\d+)\.(?:ldb|sst)$/;

@@ -1,7 +1,7 @@
 /** Reads a file mostly sequentially through one reused buffer, since allocating would cost more than reading. */
 import { type FileHandle, open } from 'node:fs/promises';
-import type { Pause } from '../engine.js';
-import { readFailure } from './corruption.js';
+import type { Pause } from '../engine.ts';
+import { readFailure } from './corruption.ts';
 
 const WINDOW_BYTES = 1024 * 1024;
 

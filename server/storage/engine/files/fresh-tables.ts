@@ -3,9 +3,9 @@
  * RocksDB flush all data to table files. Startup reads millions of entries, and the native bindings take three times as
  * long because they allocate two buffers for each entry.
  */
-import type { EngineIterator, EngineOp, KeyRange, Pair } from '../engine.js';
-import type { TableFile } from './table-cursor.js';
-import { TableMerge } from './table-merge.js';
+import type { EngineIterator, EngineOp, KeyRange, Pair } from '../engine.ts';
+import type { TableFile } from './table-cursor.ts';
+import { TableMerge } from './table-merge.ts';
 
 /**
  * Once more keys than this have been written since the engine opened, all reads go through the engine and no longer

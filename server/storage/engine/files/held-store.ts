@@ -1,8 +1,8 @@
 /** Checks whether the directory, the lock file and the manifest at an open engine's path are still that engine's own. */
 import { join } from 'node:path';
-import type { EngineFolder, FolderNames } from './engine-folder.js';
-import { HeldPath } from './held-path.js';
-import type { SyncMark } from './sync-mark.js';
+import type { EngineFolder, FolderNames } from './engine-folder.ts';
+import { HeldPath } from './held-path.ts';
+import type { SyncMark } from './sync-mark.ts';
 
 /** RocksDB starts a new manifest at this size. Otherwise the engines start one only when they open a store. */
 const MANIFEST_BYTES_MAX = 1024 ** 3;

@@ -2,13 +2,13 @@
  * Reads a database that another thread has open, directly from its table files and its WAL. The engine keeps running
  * meanwhile, and may create and delete files.
  */
-import { ifExists } from '../../files.js';
-import type { KeyRange } from '../engine.js';
-import { corruptionError } from './corruption.js';
-import { EngineFolder } from './engine-folder.js';
-import { WalEntrySource, readWalEntries } from './wal-entries.js';
-import type { Manifest } from './manifest.js';
-import { TableMerge } from './table-merge.js';
+import { ifExists } from '../../files.ts';
+import type { KeyRange } from '../engine.ts';
+import { corruptionError } from './corruption.ts';
+import { EngineFolder } from './engine-folder.ts';
+import { WalEntrySource, readWalEntries } from './wal-entries.ts';
+import type { Manifest } from './manifest.ts';
+import { TableMerge } from './table-merge.ts';
 
 /** The most table files that a reader accepts. It keeps them all open, and must leave file descriptors for clients. */
 const TABLES_MAX = 500;

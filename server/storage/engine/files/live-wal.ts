@@ -5,13 +5,13 @@
  */
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers';
-import { isMissing, systemErrorCode } from '../../files.js';
-import { EngineError } from '../engine.js';
-import { corruptionError, lostFiles } from './corruption.js';
-import type { EngineFolder, FolderNames } from './engine-folder.js';
-import { HeldPath } from './held-path.js';
-import type { HeldStore } from './held-store.js';
-import { HEADER_BYTES, startsWithHole } from './wal-records.js';
+import { isMissing, systemErrorCode } from '../../files.ts';
+import { EngineError } from '../engine.ts';
+import { corruptionError, lostFiles } from './corruption.ts';
+import type { EngineFolder, FolderNames } from './engine-folder.ts';
+import { HeldPath } from './held-path.ts';
+import type { HeldStore } from './held-store.ts';
+import { HEADER_BYTES, startsWithHole } from './wal-records.ts';
 
 /** A listing of the directory can miss the WAL while the engine rotates it, so one listing proves nothing. */
 const LISTINGS_MAX = 3;

@@ -4,7 +4,7 @@
  */
 import { fstatSync, readdirSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { EngineError } from '../engine.js';
+import { EngineError } from '../engine.ts';
 
 /** The lock files of the engines that are being opened, and may not have a descriptor yet. */
 const opening = new Set<string>();

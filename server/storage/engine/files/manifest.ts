@@ -1,7 +1,7 @@
 /** Parses an engine's MANIFEST: a log of edits that lists the table files and the first WAL to replay. */
-import { WireReader } from '../../../lib/wire-reader.js';
-import { corruptFile } from './corruption.js';
-import { readWalRecords } from './wal-records.js';
+import { WireReader } from '../../../lib/wire-reader.ts';
+import { corruptFile } from './corruption.ts';
+import { readWalRecords } from './wal-records.ts';
 
 export interface Table {
   readonly size: number;

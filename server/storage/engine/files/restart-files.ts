@@ -4,14 +4,14 @@
  */
 import { access, constants, open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { replaceFile } from '#common/platform/replace-file.js';
-import { ifExists, isDenied, syncDirectoryEntries } from '../../files.js';
-import { type Damage, EngineError } from '../engine.js';
-import { corruptionError } from './corruption.js';
-import type { EngineFolder, FolderNames } from './engine-folder.js';
-import type { LiveWal, WalDamage } from './live-wal.js';
-import type { Manifest } from './manifest.js';
-import { HEADER_BYTES, startsWithHole } from './wal-records.js';
+import { replaceFile } from '../../../../common/platform/replace-file.ts';
+import { ifExists, isDenied, syncDirectoryEntries } from '../../files.ts';
+import { type Damage, EngineError } from '../engine.ts';
+import { corruptionError } from './corruption.ts';
+import type { EngineFolder, FolderNames } from './engine-folder.ts';
+import type { LiveWal, WalDamage } from './live-wal.ts';
+import type { Manifest } from './manifest.ts';
+import { HEADER_BYTES, startsWithHole } from './wal-records.ts';
 
 const unreadable = (description: string): Damage => ({ description, affectsReads: true });
 const lostAccess = ({ message }: Error): string => `the member has lost access to its files (${message})`;

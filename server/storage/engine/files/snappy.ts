@@ -2,7 +2,7 @@
  * A Snappy decoder for table blocks. The npm packages allocate a new output buffer for each block, and startup reads
  * tens of thousands of blocks.
  */
-import { malformedBlock } from './corruption.js';
+import { malformedBlock } from './corruption.ts';
 
 /** Snappy element types: a literal, or a copy of earlier output with an offset of one, two or four bytes. */
 const LITERAL = 0;

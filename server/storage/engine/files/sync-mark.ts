@@ -10,7 +10,7 @@ import { closeSync, constants, fdatasyncSync, fstatSync, openSync, statSync, wri
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { ifExists } from '../../files.js';
+import { ifExists } from '../../files.ts';
 
 const FILE = 'synced';
 /** The flag after the last fsynced sequence number once a write has failed: no later WAL record was acknowledged. */

@@ -1,11 +1,11 @@
 /** Reads the blocks of a table file (SST). */
-import { WireReader } from '../../../lib/wire-reader.js';
-import { storedCrcOf } from './crc32c.js';
-import { malformedBlock } from './corruption.js';
-import type { FileWindow } from './file-window.js';
-import { uncompress } from './snappy.js';
-import { entriesEnd } from './table-entries.js';
-import type { BlockHandle, TableFooter } from './table-footer.js';
+import { WireReader } from '../../../lib/wire-reader.ts';
+import { storedCrcOf } from './crc32c.ts';
+import { malformedBlock } from './corruption.ts';
+import type { FileWindow } from './file-window.ts';
+import { uncompress } from './snappy.ts';
+import { entriesEnd } from './table-entries.ts';
+import type { BlockHandle, TableFooter } from './table-footer.ts';
 
 /** Each block ends with a 1-byte compression type and a 4-byte checksum. */
 export const TRAILER_BYTES = 5;

@@ -1,12 +1,12 @@
 /** Reads the entries of one table file in key order, several blocks at a time. */
-import type { KeyRange } from '../engine.js';
-import type { BlockMemory } from './block-memory.js';
-import { corruptFile, readFailure } from './corruption.js';
-import { FileWindow } from './file-window.js';
-import type { Table } from './manifest.js';
-import { decompressBlock, type IndexEntry, readBlock, readIndex } from './table-block.js';
-import { EntryReader, type TableEntry } from './table-entries.js';
-import { readFooter } from './table-footer.js';
+import type { KeyRange } from '../engine.ts';
+import type { BlockMemory } from './block-memory.ts';
+import { corruptFile, readFailure } from './corruption.ts';
+import { FileWindow } from './file-window.ts';
+import type { Table } from './manifest.ts';
+import { decompressBlock, type IndexEntry, readBlock, readIndex } from './table-block.ts';
+import { EntryReader, type TableEntry } from './table-entries.ts';
+import { readFooter } from './table-footer.ts';
 
 /** The size of the read buffer, and roughly the on-disk size of the blocks that one `next` call reads. */
 const WINDOW_BYTES = 64 * 1024;

@@ -2,8 +2,8 @@
  * Parses the entries of a table's data block. Keys are prefix-compressed against the previous key, and end with the
  * type and the sequence number of the operation that wrote them.
  */
-import { WireReader } from '../../../lib/wire-reader.js';
-import { malformedBlock } from './corruption.js';
+import { WireReader } from '../../../lib/wire-reader.ts';
+import { malformedBlock } from './corruption.ts';
 
 export interface TableEntry {
   readonly key: Buffer;

@@ -3,12 +3,12 @@
  * A table is a series of blocks, each followed by its compression type and checksum, and a footer that locates the
  * index. A block that is not in the index is delimited by scanning for a matching checksum.
  */
-import type { Pause } from '../engine.js';
-import { CRC_START, crcWith } from '../../../lib/crc.js';
-import { CRC32C, storedCrc } from './crc32c.js';
-import { FileWindow } from './file-window.js';
-import { readBlock, readIndex, TRAILER_BYTES } from './table-block.js';
-import { type BlockHandle, readFooter, type TableFooter } from './table-footer.js';
+import type { Pause } from '../engine.ts';
+import { CRC_START, crcWith } from '../../../lib/crc.ts';
+import { CRC32C, storedCrc } from './crc32c.ts';
+import { FileWindow } from './file-window.ts';
+import { readBlock, readIndex, TRAILER_BYTES } from './table-block.ts';
+import { type BlockHandle, readFooter, type TableFooter } from './table-footer.ts';
 
 /** The LevelDB and RocksDB bindings support only two compression types: 0 (none) and 1 (Snappy). */
 const TYPE_MAX = 1;

@@ -1,6 +1,6 @@
 /** Parses the footer of a LevelDB or RocksDB table file. The footer locates the index and has no checksum. */
-import { WireReader } from '../../../lib/wire-reader.js';
-import type { FileWindow } from './file-window.js';
+import { WireReader } from '../../../lib/wire-reader.ts';
+import type { FileWindow } from './file-window.ts';
 
 const HANDLES_BYTES = 40;
 const MAGIC_BYTES = 8;

@@ -1,9 +1,9 @@
 /** A merging iterator over several table files. It returns the newest entry of each key, in key order. */
-import { isMissing } from '../../files.js';
-import { type EngineIterator, engineLimits, type KeyRange, type Pair } from '../engine.js';
-import { BlockMemory } from './block-memory.js';
-import { TableCursor, type TableFile } from './table-cursor.js';
-import type { TableEntry } from './table-entries.js';
+import { isMissing } from '../../files.ts';
+import { type EngineIterator, engineLimits, type KeyRange, type Pair } from '../engine.ts';
+import { BlockMemory } from './block-memory.ts';
+import { TableCursor, type TableFile } from './table-cursor.ts';
+import type { TableEntry } from './table-entries.ts';
 
 /** An input of the merge: entries in key order, at most one per key. */
 export interface EntrySource {

@@ -3,13 +3,13 @@
  * deletes with consecutive sequence numbers. There may be hundreds of thousands of entries, so each is kept as a few
  * offsets instead of an object.
  */
-import { WireReader } from '../../../lib/wire-reader.js';
-import type { KeyRange } from '../engine.js';
-import { corruptFile } from './corruption.js';
-import { HEADER_BYTES, readHeader } from './wal-sequence.js';
-import { readWalRecords } from './wal-records.js';
-import type { EntrySource } from './table-merge.js';
-import { PUT, type TableEntry } from './table-entries.js';
+import { WireReader } from '../../../lib/wire-reader.ts';
+import type { KeyRange } from '../engine.ts';
+import { corruptFile } from './corruption.ts';
+import { HEADER_BYTES, readHeader } from './wal-sequence.ts';
+import { readWalRecords } from './wal-records.ts';
+import type { EntrySource } from './table-merge.ts';
+import { PUT, type TableEntry } from './table-entries.ts';
 
 const DELETE = 0;
 /** The most entries that one `next` call returns. */

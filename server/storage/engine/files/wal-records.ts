@@ -3,8 +3,8 @@
  * with a checksum, a length and a type. After a corrupt fragment, the engines silently skip the rest of the block. This
  * reader reports each such gap, and whether a power failure could have caused it.
  */
-import { storedCrcOf } from './crc32c.js';
-import { FileWindow } from './file-window.js';
+import { storedCrcOf } from './crc32c.ts';
+import { FileWindow } from './file-window.ts';
 
 const BLOCK_BYTES = 32 * 1024;
 /** A fragment header: checksum (4 bytes), length (2) and type (1). */

@@ -4,9 +4,9 @@
  * with a marker that holds their count (see write-queue.ts). If a power failure loses the first write but not the
  * second, no data is lost. After a failed write, the WAL may end with arbitrary bytes (see sync-mark.ts).
  */
-import type { EngineOp } from '../engine.js';
-import { corruptFile, corruptionError } from './corruption.js';
-import { type WalRecord, readWalRecords } from './wal-records.js';
+import type { EngineOp } from '../engine.ts';
+import { corruptFile, corruptionError } from './corruption.ts';
+import { type WalRecord, readWalRecords } from './wal-records.ts';
 
 /** A write batch starts with its first sequence number (8 bytes) and its operation count (4 bytes). */
 const COUNT_AT = 8;

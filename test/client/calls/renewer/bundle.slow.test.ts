@@ -1,12 +1,12 @@
 /** Tests `leaseRenewer: 'worker'` in a program that is bundled into one file. */
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { freePort } from '../../../harness/ports.js';
+import { freePort } from '../../../harness/ports.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
@@ -33,15 +33,16 @@ describe.each([
       folder = await mkdtemp(join(tmpdir(), 'quorate-bundle-'));
       await writeFile(join(folder, 'package.json'), JSON.stringify({ type: format === 'esm' ? 'module' : 'commonjs' }));
       await writeFile(join(folder, 'main.ts'), program);
+      await mkdir(join(folder, 'node_modules/@quorate'), { recursive: true });
+      await symlink(root, join(folder, 'node_modules/quorate'));
+      await symlink(join(root, 'client/dist/package'), join(folder, 'node_modules/@quorate/client'));
       await build({
         entryPoints: { main: join(folder, 'main.ts'), renewer },
         outdir: folder,
         format,
         bundle: true,
         platform: 'node',
-        conditions: ['quorate-source'],
-        nodePaths: [join(root, 'node_modules')],
-        absWorkingDir: root,
+        absWorkingDir: folder,
         logLevel: 'error',
         banner: format === 'esm' ? { js: requireInModules } : {},
       });

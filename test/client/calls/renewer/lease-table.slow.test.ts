@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
-import { LeaseTable } from '../../../../client/calls/renewer/lease-table.js';
+import { LeaseTable } from '../../../../client/calls/renewer/lease-table.ts';
 
 describe('LeaseTable (lease renewal times shared between threads)', () => {
   it('reads the entries that another instance wrote to the same shared memory', () => {

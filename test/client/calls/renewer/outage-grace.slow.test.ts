@@ -1,19 +1,15 @@
-import { resolve } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { whenHeld } from '../../../../client/index.js';
-import { leaseIdNumber } from '../../../../client/core/ids.js';
-import type * as Sdk from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { NodeSessionMember } from '../../../../server/member/session-member.js';
-import { FaultProxy } from '../../../harness/fault-proxy.js';
-import { serveMember } from '../../../server/rpc/served-member.js';
+import { connect, whenHeld } from '../../../../client/index.ts';
+import { leaseIdNumber } from '../../../../client/core/ids.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { NodeSessionMember } from '../../../../server/member/session-member.ts';
+import { FaultProxy } from '../../../harness/fault-proxy.ts';
+import { serveMember } from '../../../server/rpc/served-member.ts';
 
 const WAIT = { timeout: 30_000 };
 
 it('a renewal in the worker thread does not confirm a lock after an outage', { timeout: 120_000 }, async () => {
-  // Only the build has the script of the renewer thread.
-  const { connect }: typeof Sdk = await import(resolve(import.meta.dirname, '../../../../client/dist/index.js'));
   const member = await serveMember();
   const proxy = await FaultProxy.start(`127.0.0.1:${member.port}`);
   onTestFinished(() => proxy.stop());

@@ -1,10 +1,10 @@
 /** Tests what the main thread knows about its leases, independently of the renewer thread. */
 import { afterAll, describe, expect, it } from 'vitest';
-import { Leases } from '../../../../client/api/lease.js';
-import type { Caller } from '../../../../client/calls/caller.js';
-import { systemClock } from '../../../../client/lib/clock.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { WorkerKeeper } from '../../../../client/calls/renewer/worker-keeper.js';
+import { Leases } from '../../../../client/api/lease.ts';
+import type { Caller } from '../../../../client/calls/caller.ts';
+import { systemClock } from '../../../../client/lib/clock.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { WorkerKeeper } from '../../../../client/calls/renewer/worker-keeper.ts';
 
 describe('lease renewal in a worker thread', () => {
   const keeper = new WorkerKeeper(

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { KeptLease } from '../../../../client/calls/stream/kept-lease.js';
-import { leaseIdFrom } from '../../../../client/core/ids.js';
-import { momentOf } from '../../../../client/core/lease-deadline.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import { KeptLease } from '../../../../client/calls/stream/kept-lease.ts';
+import { leaseIdFrom } from '../../../../client/core/ids.ts';
+import { momentOf } from '../../../../client/core/lease-deadline.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
 
 const id = leaseIdFrom(1n);
 const ttlMs = 10_000;

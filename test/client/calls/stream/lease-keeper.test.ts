@@ -1,12 +1,12 @@
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../../proto/gen/etcd/lease.ts';
 import { describe, expect, it } from 'vitest';
-import type { KeptLease } from '../../../../client/calls/stream/kept-lease.js';
-import { QuorateError } from '../../../../client/core/quorate-error.js';
-import { momentOf } from '../../../../client/core/lease-deadline.js';
-import { LeaseKeeper } from '../../../../client/calls/stream/lease-keeper.js';
-import { leaseIdFrom } from '../../../../client/core/ids.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
-import { ScriptedMembers, type ScriptedStream } from '../../scripted-streams.js';
+import type { KeptLease } from '../../../../client/calls/stream/kept-lease.ts';
+import { QuorateError } from '../../../../client/core/quorate-error.ts';
+import { momentOf } from '../../../../client/core/lease-deadline.ts';
+import { LeaseKeeper } from '../../../../client/calls/stream/lease-keeper.ts';
+import { leaseIdFrom } from '../../../../client/core/ids.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
+import { ScriptedMembers, type ScriptedStream } from '../../scripted-streams.ts';
 
 /** A virtual clock that can simulate a suspend, after which the wall clock is ahead of the monotonic clock. */
 class SleepingClock extends VirtualClock {

@@ -1,11 +1,11 @@
-import { GrantObserveRequest, GrantObserveResponse } from '@quorate/proto/quorate/v1/coordination.js';
+import { GrantObserveRequest, GrantObserveResponse } from '../../../../proto/gen/quorate/v1/coordination.ts';
 import { describe, expect, it } from 'vitest';
-import { noTokens } from '../../../../client/calls/authenticator.js';
-import { ObserveStream } from '../../../../client/calls/stream/observe-stream.js';
-import { OpenStreams } from '../../../../client/calls/stream/member-stream.js';
-import { QuorateError } from '../../../../client/core/quorate-error.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
-import { ScriptedMembers } from '../../scripted-streams.js';
+import { noTokens } from '../../../../client/calls/authenticator.ts';
+import { ObserveStream } from '../../../../client/calls/stream/observe-stream.ts';
+import { OpenStreams } from '../../../../client/calls/stream/member-stream.ts';
+import { QuorateError } from '../../../../client/core/quorate-error.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
+import { ScriptedMembers } from '../../scripted-streams.ts';
 
 class Setup {
   readonly clock = new VirtualClock();

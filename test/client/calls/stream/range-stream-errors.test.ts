@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { type RangeStreamDeps, streamRange } from '../../../../client/calls/stream/range-stream.js';
-import type { Connection } from '../../../../client/transport/transport.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import { type RangeStreamDeps, streamRange } from '../../../../client/calls/stream/range-stream.ts';
+import type { Connection } from '../../../../client/transport/transport.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
 
 it("the SDK's RangeStream reader logs a malformed response, cancels the stream and ends", async () => {
   const events: string[] = [];

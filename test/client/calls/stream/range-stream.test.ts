@@ -1,8 +1,8 @@
-import { RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
+import { RangeStreamResponse } from '../../../../proto/gen/etcd/kv.ts';
 import { describe, expect, it } from 'vitest';
-import { type RangeStreamDeps, streamRange } from '../../../../client/calls/stream/range-stream.js';
-import type { Connection, StreamHandler } from '../../../../client/transport/transport.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import { type RangeStreamDeps, streamRange } from '../../../../client/calls/stream/range-stream.ts';
+import type { Connection, StreamHandler } from '../../../../client/transport/transport.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
 
 /** Starts a stream, and reads the only chunk that the member sends. A `header` marks it as the last. */
 async function afterFirstChunk(header?: { revision: bigint }) {

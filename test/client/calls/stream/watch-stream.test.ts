@@ -1,16 +1,16 @@
-import { Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import { WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { Event_EventType } from '../../../../proto/gen/etcd/mvcc.ts';
+import { WatchRequest, WatchResponse } from '../../../../proto/gen/etcd/watch.ts';
 import { describe, expect, it } from 'vitest';
-import { noTokens } from '../../../../client/calls/authenticator.js';
-import type { WatchNotification, WatchFeed } from '../../../../client/calls/stream/watch-feed.js';
-import { WatchStream } from '../../../../client/calls/stream/watch-stream.js';
-import { History } from '../../../../client/calls/history.js';
-import { OpenStreams } from '../../../../client/calls/stream/member-stream.js';
-import { type Revision, revision } from '../../../../client/core/ids.js';
-import { QuorateError } from '../../../../client/core/quorate-error.js';
-import { namespaceFrom } from '../../../../client/wire/key-range.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
-import { ScriptedMembers } from '../../scripted-streams.js';
+import { noTokens } from '../../../../client/calls/authenticator.ts';
+import type { WatchNotification, WatchFeed } from '../../../../client/calls/stream/watch-feed.ts';
+import { WatchStream } from '../../../../client/calls/stream/watch-stream.ts';
+import { History } from '../../../../client/calls/history.ts';
+import { OpenStreams } from '../../../../client/calls/stream/member-stream.ts';
+import { type Revision, revision } from '../../../../client/core/ids.ts';
+import { QuorateError } from '../../../../client/core/quorate-error.ts';
+import { namespaceFrom } from '../../../../client/wire/key-range.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
+import { ScriptedMembers } from '../../scripted-streams.ts';
 
 class Setup {
   readonly clock = new VirtualClock();

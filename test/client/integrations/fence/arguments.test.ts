@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import * as fence from '../../../../client/integrations/fence/index.js';
+import * as fence from '../../../../client/integrations/fence/index.ts';
 
 const grant = { token: 1, assertHeld: () => undefined };
 const claim = { name: 'n', grant };

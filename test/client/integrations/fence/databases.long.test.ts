@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { requireDatabase } from './databases.js';
+import { requireDatabase } from './databases.ts';
 
 const run = promisify(execFile);
 
@@ -23,7 +23,7 @@ const program = `
 test.skipIf(!requireDatabase('postgres'))(
   'PostgreSQL starts from a process with 1,200 inheritable descriptors',
   async () => {
-    const node = [process.execPath, '--import', 'tsx', '--input-type=module', '--eval', program];
+    const node = [process.execPath, '--input-type=module', '--eval', program];
     const { stdout } = await run('bash', ['-c', openDescriptors, 'bash', ...node]);
     expect(JSON.parse(stdout)).toEqual([{ one: 1 }]);
   },

@@ -11,9 +11,9 @@ import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll } from 'vitest';
-import { freePort } from '../../../harness/ports.js';
-import { type RunningProcess, startProcess } from '../../../harness/process.js';
-import { needsInstalled } from '../../../harness/requirements.js';
+import { freePort } from '../../../harness/ports.ts';
+import { type RunningProcess, startProcess } from '../../../harness/process.ts';
+import { needsInstalled } from '../../../harness/requirements.ts';
 
 const run = promisify(execFile);
 const readyTimeoutMs = 60_000;

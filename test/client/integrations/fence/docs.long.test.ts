@@ -6,11 +6,11 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../../client/index.js';
-import { requirePeer, useMembers } from '../../../harness/etcd.js';
-import { runnableBlocks } from '../../doc-blocks.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { openPool } from './postgres-register.js';
+import { connect } from '../../../../client/index.ts';
+import { requirePeer, useMembers } from '../../../harness/etcd.ts';
+import { runnableBlocks } from '../../doc-blocks.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { openPool } from './postgres-register.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');

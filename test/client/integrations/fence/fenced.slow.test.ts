@@ -8,8 +8,8 @@ import {
   fenced,
   fencedRedis,
   type RedisCommand,
-} from '../../../../client/integrations/fence/index.js';
-import { QuorateError } from '../../../../client/index.js';
+} from '../../../../client/integrations/fence/index.ts';
+import { QuorateError } from '../../../../client/index.ts';
 
 /** Records every call and injects the configured failures. */
 class Trace {

@@ -13,11 +13,11 @@ import {
   fenceStatus,
   fencingHeader,
   requestClaim,
-} from '../../../../client/integrations/fence/index.js';
-import { QuorateError } from '../../../../client/index.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { createRegisters, openPool, openRegister } from './postgres-register.js';
-import { testNoLostUpdates, type Register, unheld } from './two-holders.js';
+} from '../../../../client/integrations/fence/index.ts';
+import { QuorateError } from '../../../../client/index.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { createRegisters, openPool, openRegister } from './postgres-register.ts';
+import { testNoLostUpdates, type Register, unheld } from './two-holders.ts';
 
 const nameOf = (request: IncomingMessage): string => (request.url ?? '').slice(1);
 

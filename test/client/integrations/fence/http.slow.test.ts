@@ -6,9 +6,9 @@ import {
   fenceStatus,
   fencingHeader,
   requestClaim,
-} from '../../../../client/integrations/fence/index.js';
-import { QuorateError } from '../../../../client/index.js';
-import { unheld } from './two-holders.js';
+} from '../../../../client/integrations/fence/index.ts';
+import { QuorateError } from '../../../../client/index.ts';
+import { unheld } from './two-holders.ts';
 
 const received = (value: string | undefined): { 'fencing-token'?: string } =>
   value === undefined ? {} : { 'fencing-token': value };

@@ -1,10 +1,10 @@
 /** Tests how `fenced` reacts to the fate of real grants, in virtual time. */
 import { describe, expect, it, vi } from 'vitest';
-import type { Client } from '../../../../client/index.js';
-import { fenced, type FencingGrant } from '../../../../client/integrations/fence/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { startCluster, startWithClients, waitFor } from '../../fixture.js';
-import { runOneItem } from '../../recipes/contract/worker-rows.js';
+import type { Client } from '../../../../client/index.ts';
+import { fenced, type FencingGrant } from '../../../../client/integrations/fence/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { startCluster, startWithClients, waitFor } from '../../fixture.ts';
+import { runOneItem } from '../../recipes/contract/worker-rows.ts';
 
 /** Returns the first words of a query. One that ends with a ROLLBACK counts as that statement. */
 const kindOf = (text: string): string => (text.endsWith('ROLLBACK') ? 'ROLLBACK' : (/\w+( TO)?/.exec(text)?.[0] ?? ''));

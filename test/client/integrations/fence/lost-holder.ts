@@ -1,11 +1,11 @@
 /** Checks on a real database that the loss of a lock ends its transaction. */
 import type { Pool } from 'pg';
 import { expect, it, vi } from 'vitest';
-import { defineHolder } from '../../../../client/core/holder.js';
-import { QuorateError } from '../../../../client/index.js';
-import { fenced, type FencedTransactionOptions, type SqlPool } from '../../../../client/integrations/fence/index.js';
-import { systemClock } from '../../../../client/lib/clock.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
+import { defineHolder } from '../../../../client/core/holder.ts';
+import { QuorateError } from '../../../../client/index.ts';
+import { fenced, type FencedTransactionOptions, type SqlPool } from '../../../../client/integrations/fence/index.ts';
+import { systemClock } from '../../../../client/lib/clock.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
 
 /** Starts a transaction whose callback runs until `finish`, which returns its error, or 'committed'. */
 export function startHolder(pool: SqlPool, name: string, token: number, options?: FencedTransactionOptions) {

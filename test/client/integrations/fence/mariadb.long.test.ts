@@ -2,15 +2,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { createPool, type Pool, type PoolConnection, type PoolOptions, type RowDataPacket } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Claim, createFences, fenced } from '../../../../client/integrations/fence/index.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { testLoss } from './lost-holder.js';
+import { type Claim, createFences, fenced } from '../../../../client/integrations/fence/index.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { testLoss } from './lost-holder.ts';
 import {
   testNoLostUpdates,
   testNoLostUpdatesInTransactions,
   type TransactionalRegister,
   unheld,
-} from './two-holders.js';
+} from './two-holders.ts';
 
 let opened = 0;
 

@@ -2,12 +2,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Pool } from 'pg';
 import { afterAll, beforeAll, describe, it, type TestContext } from 'vitest';
-import { connect, isQuorateError, type Term, whenHeld } from '../../../../client/index.js';
-import { createFences, fenced } from '../../../../client/integrations/fence/index.js';
-import { Cluster } from '../../../harness/cluster.js';
-import { FaultProxy } from '../../../harness/fault-proxy.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { openPool } from './postgres-register.js';
+import { connect, isQuorateError, type Term, whenHeld } from '../../../../client/index.ts';
+import { createFences, fenced } from '../../../../client/integrations/fence/index.ts';
+import { Cluster } from '../../../harness/cluster.ts';
+import { FaultProxy } from '../../../harness/fault-proxy.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { openPool } from './postgres-register.ts';
 
 const TTL_MS = 10_000;
 const OUTAGE_MS = 60_000;

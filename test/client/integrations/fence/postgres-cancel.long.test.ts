@@ -5,10 +5,10 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { Client, type ClientConfig, Connection } from 'pg';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { cancelStatement } from '../../../../client/integrations/fence/postgres-cancel.js';
-import { Authority } from '../../../harness/certificates.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { openPool } from './postgres-register.js';
+import { cancelStatement } from '../../../../client/integrations/fence/postgres-cancel.ts';
+import { Authority } from '../../../harness/certificates.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { openPool } from './postgres-register.ts';
 
 const PATIENT = { timeout: 30_000 };
 

@@ -1,13 +1,13 @@
 import { readFile } from 'node:fs/promises';
 import type { Pool, PoolConfig } from 'pg';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { needsNightly } from '../../../harness/requirements.js';
-import { QuorateError } from '../../../../client/index.js';
-import { createFeedCursors, createFences, fenced, postgresSink } from '../../../../client/integrations/fence/index.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { startHolder, testLoss } from './lost-holder.js';
-import { createRegisters, openPool } from './postgres-register.js';
-import { unheld } from './two-holders.js';
+import { needsNightly } from '../../../harness/requirements.ts';
+import { QuorateError } from '../../../../client/index.ts';
+import { createFeedCursors, createFences, fenced, postgresSink } from '../../../../client/integrations/fence/index.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { startHolder, testLoss } from './lost-holder.ts';
+import { createRegisters, openPool } from './postgres-register.ts';
+import { unheld } from './two-holders.ts';
 
 const TERMINATED = { code: '57P01' };
 

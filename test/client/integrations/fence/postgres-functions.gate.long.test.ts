@@ -3,11 +3,11 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { Pool, PoolConfig } from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { isLockLost } from '../../../../client/index.js';
-import * as fence from '../../../../client/integrations/fence/index.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { openPool } from './postgres-register.js';
-import { unheld } from './two-holders.js';
+import { isLockLost } from '../../../../client/index.ts';
+import * as fence from '../../../../client/integrations/fence/index.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { openPool } from './postgres-register.ts';
+import { unheld } from './two-holders.ts';
 
 const TABLES = `
   CREATE TABLE accounts (id int, balance int, notes json DEFAULT '"\\u0000"');

@@ -1,12 +1,12 @@
 /** Checks `postgresFenceSql` against a model, with random claims, writes, savepoints and commits in several sessions. */
 import type { Pool } from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { postgresFenceSql } from '../../../../client/integrations/fence/index.js';
-import { firstSeed, runs } from '../../../harness/seed.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { runSeed, SESSIONS } from './model/run.js';
-import { CREATE_TABLES } from './model/steps.js';
-import { openPool } from './postgres-register.js';
+import { postgresFenceSql } from '../../../../client/integrations/fence/index.ts';
+import { firstSeed, runs } from '../../../harness/seed.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { runSeed, SESSIONS } from './model/run.ts';
+import { CREATE_TABLES } from './model/steps.ts';
+import { openPool } from './postgres-register.ts';
 
 const SEEDS = runs({ always: 24, nightly: 600 });
 const TIMEOUT_MS = 60_000 + SEEDS * 5_000;

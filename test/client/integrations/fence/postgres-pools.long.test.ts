@@ -1,13 +1,13 @@
 /** Tests that `fenced` leaves pools, their wrappers and cursors intact when a transaction fails. */
 import { type Pool, type PoolClient, type PoolConfig, Query } from 'pg';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../client/index.js';
-import { createFences, fenced, type PgConnection } from '../../../../client/integrations/fence/index.js';
-import { allowWarnings } from '../../../harness/warnings.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { startHolder } from './lost-holder.js';
-import { createRegisters, openPool } from './postgres-register.js';
-import { unheld } from './two-holders.js';
+import { QuorateError } from '../../../../client/index.ts';
+import { createFences, fenced, type PgConnection } from '../../../../client/integrations/fence/index.ts';
+import { allowWarnings } from '../../../harness/warnings.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { startHolder } from './lost-holder.ts';
+import { createRegisters, openPool } from './postgres-register.ts';
+import { unheld } from './two-holders.ts';
 
 allowWarnings(/already executing a query/);
 

@@ -1,7 +1,7 @@
 /** A numeric register in a PostgreSQL row, protected by its own fence. */
 import { Pool, type PoolClient, type PoolConfig } from 'pg';
-import { type Claim, fenced } from '../../../../client/integrations/fence/index.js';
-import { type TransactionalRegister, unheld } from './two-holders.js';
+import { type Claim, fenced } from '../../../../client/integrations/fence/index.ts';
+import { type TransactionalRegister, unheld } from './two-holders.ts';
 
 let opened = 0;
 

@@ -1,11 +1,11 @@
 import type { Client } from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect, del, type FeedSink, put } from '../../../../client/index.js';
-import { createFeedCursors, postgresSink } from '../../../../client/integrations/fence/index.js';
-import { startServer } from '../../../../server/index.js';
-import { applyBatch, CREATE_COPY, readCopy } from '../../recipes/feed/postgres-copy.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { openPool } from './postgres-register.js';
+import { connect, del, type FeedSink, put } from '../../../../client/index.ts';
+import { createFeedCursors, postgresSink } from '../../../../client/integrations/fence/index.ts';
+import { startServer } from '../../../../server/index.ts';
+import { applyBatch, CREATE_COPY, readCopy } from '../../recipes/feed/postgres-copy.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { openPool } from './postgres-register.ts';
 
 const ENTRIES = { 'd/a': '1', 'd/b': '1', 'd/c': '1' };
 const TABLES = ['fences', 'feed_cursors', 'entries'];

@@ -9,13 +9,13 @@ import {
   fenced,
   type FencedTransactionOptions,
   postgresSink,
-} from '../../../../client/integrations/fence/index.js';
-import { connect, del, type FeedSink, put, QuorateError } from '../../../../client/index.js';
-import { startServer } from '../../../../server/index.js';
-import { applyBatch, CREATE_COPY, readCopy, readDeliveries } from '../../recipes/feed/postgres-copy.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { createRegisters, openPool, openRegister } from './postgres-register.js';
-import { testNoLostUpdates, testNoLostUpdatesInTransactions, unheld } from './two-holders.js';
+} from '../../../../client/integrations/fence/index.ts';
+import { connect, del, type FeedSink, put, QuorateError } from '../../../../client/index.ts';
+import { startServer } from '../../../../server/index.ts';
+import { applyBatch, CREATE_COPY, readCopy, readDeliveries } from '../../recipes/feed/postgres-copy.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { createRegisters, openPool, openRegister } from './postgres-register.ts';
+import { testNoLostUpdates, testNoLostUpdatesInTransactions, unheld } from './two-holders.ts';
 
 /** Opens a cursor as `pg-cursor` does. After the first row, the connection is blocked until the cursor closes. */
 function openCursor(text: string, onRow: () => void): Submittable {

@@ -3,9 +3,9 @@ import { createClient, createClientPool, createCluster, createSentinel } from '@
 import { Cluster, Redis } from 'ioredis';
 import { Cluster as OldCluster } from 'ioredis-5.8';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type Claim, fencedRedis } from '../../../../client/integrations/fence/index.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { unheld } from './two-holders.js';
+import { type Claim, fencedRedis } from '../../../../client/integrations/fence/index.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { unheld } from './two-holders.ts';
 
 const host = '127.0.0.1';
 const claim = (token: number, name = '{n}'): Claim => ({ name, grant: unheld(token) });

@@ -8,10 +8,10 @@ import {
   fencedRedis,
   type RedisClient,
   type RedisCommand,
-} from '../../../../client/integrations/fence/index.js';
-import { QuorateError } from '../../../../client/index.js';
-import { requireDatabase, useDatabase } from './databases.js';
-import { testNoLostUpdates, type Register, unheld } from './two-holders.js';
+} from '../../../../client/integrations/fence/index.ts';
+import { QuorateError } from '../../../../client/index.ts';
+import { requireDatabase, useDatabase } from './databases.ts';
+import { testNoLostUpdates, type Register, unheld } from './two-holders.ts';
 
 let opened = 0;
 

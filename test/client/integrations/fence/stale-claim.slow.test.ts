@@ -1,10 +1,10 @@
 /** Tests the error that the client logs when a fence rejects the token of a rightful holder. */
 import { describe, expect, it, vi } from 'vitest';
-import { type Client, isLockLost } from '../../../../client/index.js';
-import { fencedRedis, type FencingGrant } from '../../../../client/integrations/fence/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
+import { type Client, isLockLost } from '../../../../client/index.ts';
+import { fencedRedis, type FencingGrant } from '../../../../client/integrations/fence/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
 import { z } from 'zod';
-import { errorOf, startCluster, waitFor } from '../../fixture.js';
+import { errorOf, startCluster, waitFor } from '../../fixture.ts';
 
 const textOf = (token: number, end = ', 9000'): string =>
   `token ${token} is stale: the fence 'a' has seen a higher token${end}`;

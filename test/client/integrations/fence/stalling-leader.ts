@@ -4,9 +4,9 @@
  */
 import { once } from 'node:events';
 import type { PoolClient } from 'pg';
-import { connect, reportProgress, type Term } from '../../../../client/index.js';
-import { fenced } from '../../../../client/integrations/fence/index.js';
-import { openPool } from './postgres-register.js';
+import { connect, reportProgress, type Term } from '../../../../client/index.ts';
+import { fenced } from '../../../../client/integrations/fence/index.ts';
+import { openPool } from './postgres-register.ts';
 
 export interface Order {
   readonly name: string;

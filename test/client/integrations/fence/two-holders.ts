@@ -5,9 +5,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { isQuorateError } from '../../../../client/index.js';
-import type { FencingGrant } from '../../../../client/integrations/fence/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
+import { isQuorateError } from '../../../../client/index.ts';
+import type { FencingGrant } from '../../../../client/integrations/fence/index.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
 
 /** The number of random interleavings. The full run uses 500. */
 const seeds = Number(process.env['QUORATE_FENCE_SEEDS'] ?? 30);

@@ -7,12 +7,12 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { useMembers } from '../../../harness/etcd.js';
-import { addPackages, installPackage, pack, packClient } from '../../../harness/package.js';
-import { freePort } from '../../../harness/ports.js';
-import { startProcess } from '../../../harness/process.js';
-import { needsNightly } from '../../../harness/requirements.js';
-import { NEXT, NEXT_PACKAGES, NO_TELEMETRY, NO_UPGRADE_CHECK, untilPrinted } from './programs.js';
+import { useMembers } from '../../../harness/etcd.ts';
+import { addPackages, installPackage, pack, packClient } from '../../../harness/package.ts';
+import { freePort } from '../../../harness/ports.ts';
+import { startProcess } from '../../../harness/process.ts';
+import { needsNightly } from '../../../harness/requirements.ts';
+import { NEXT, NEXT_PACKAGES, NO_TELEMETRY, NO_UPGRADE_CHECK, untilPrinted } from './programs.ts';
 
 const run = promisify(execFile);
 /** The minifier of webpack 5.114.5 generates wrong code for grpc-js. */

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { TestCluster } from '../../../../testing/index.js';
+import type { TestCluster } from '../../../../testing/index.ts';
 
 /** Like `cluster.advanceUntil`, but in small steps, because Fastify also needs the real event loop. */
 export async function driveCluster<Result>(

@@ -3,11 +3,11 @@ import { fastifyRateLimit } from '@fastify/rate-limit';
 import { rateLimit } from 'express-rate-limit';
 import { fastify, type FastifyInstance } from 'fastify';
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../../../client/index.js';
-import { fastifyQuorate } from '../../../../client/integrations/fastify/index.js';
-import { expressRateLimitStore, fastifyRateLimitStore } from '../../../../client/integrations/rate-limit/index.js';
-import { startWithClients } from '../../fixture.js';
-import { driveCluster } from './drive.js';
+import type { Client } from '../../../../client/index.ts';
+import { fastifyQuorate } from '../../../../client/integrations/fastify/index.ts';
+import { expressRateLimitStore, fastifyRateLimitStore } from '../../../../client/integrations/rate-limit/index.ts';
+import { startWithClients } from '../../fixture.ts';
+import { driveCluster } from './drive.ts';
 
 /** Sends a request from an IP address, and resolves with its status. */
 type Send = (address: string) => Promise<number>;

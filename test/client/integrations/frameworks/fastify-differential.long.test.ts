@@ -12,9 +12,9 @@ import {
   type RouteHandlerMethod,
 } from 'fastify';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../../../client/index.js';
-import { fastifyQuorate, type IdempotencyOptions } from '../../../../client/integrations/fastify/index.js';
-import { startServer } from '../../../../server/index.js';
+import { type Client, connect } from '../../../../client/index.ts';
+import { fastifyQuorate, type IdempotencyOptions } from '../../../../client/integrations/fastify/index.ts';
+import { startServer } from '../../../../server/index.ts';
 import {
   CARD,
   compress,
@@ -25,7 +25,7 @@ import {
   type Setup,
   setups,
   wrap,
-} from './fastify-cases.js';
+} from './fastify-cases.ts';
 
 let member: Awaited<ReturnType<typeof startServer>>;
 let client: Client;

@@ -16,13 +16,13 @@ import {
   fastifyQuorate,
   type FastifyQuorateOptions,
   type QuorateRouteConfig,
-} from '../../../../client/integrations/fastify/index.js';
-import { type Client, isReady } from '../../../../client/index.js';
-import { startServer } from '../../../../server/index.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { startWithClients, waitFor } from '../../fixture.js';
-import { connectSettings } from '../../fixture-internals.js';
-import { driveCluster } from './drive.js';
+} from '../../../../client/integrations/fastify/index.ts';
+import { type Client, isReady } from '../../../../client/index.ts';
+import { startServer } from '../../../../server/index.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { startWithClients, waitFor } from '../../fixture.ts';
+import { connectSettings } from '../../fixture-internals.ts';
+import { driveCluster } from './drive.ts';
 
 let cluster: TestCluster;
 let client: Client;

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { requirePeer, useMembers } from '../../../harness/etcd.js';
-import { addPackages, installPackage, pack } from '../../../harness/package.js';
-import { startProcess } from '../../../harness/process.js';
-import { blocksOf, compile, untilPrinted } from './programs.js';
+import { requirePeer, useMembers } from '../../../harness/etcd.ts';
+import { addPackages, installPackage, pack } from '../../../harness/package.ts';
+import { startProcess } from '../../../harness/process.ts';
+import { blocksOf, compile, untilPrinted } from './programs.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
@@ -58,7 +58,6 @@ describe.runIf(requirePeer('quorate'))(`NestJS ${VERSION}`, () => {
     const config = {
       root,
       resolve: { alias: Object.fromEntries(NESTJS.map((name) => [name, join(project, 'node_modules', name)])) },
-      ssr: { resolve: { conditions: ['quorate-source', 'node'] } },
       test: {
         include: ['test/client/integrations/frameworks/nestjs.slow.test.ts'],
         testTimeout: 120_000,

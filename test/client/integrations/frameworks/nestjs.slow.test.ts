@@ -15,7 +15,7 @@ import {
 } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Client, type CronRun, reportProgress, type Term } from '../../../../client/index.js';
+import { Client, type CronRun, reportProgress, type Term } from '../../../../client/index.ts';
 import {
   ClusterCron,
   currentLock,
@@ -26,12 +26,12 @@ import {
   QuorateModule,
   type QuorateModuleOptions,
   WithLock,
-} from '../../../../client/integrations/nestjs/index.js';
-import { startServer } from '../../../../server/index.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.js';
-import { connectSettings } from '../../fixture-internals.js';
-import { numberSchema } from '../../recipes/contract/row.js';
+} from '../../../../client/integrations/nestjs/index.ts';
+import { startServer } from '../../../../server/index.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.ts';
+import { connectSettings } from '../../fixture-internals.ts';
+import { numberSchema } from '../../recipes/contract/row.ts';
 
 const EVERY_SECOND = { rule: '* * * * * *', timezone: 'UTC' } as const;
 const HOUR_MS = 3_600_000;
@@ -74,7 +74,11 @@ const until = (holds: () => boolean): Promise<void> => waitFor(cluster, holds, 6
 
 /** Has a job of each kind. */
 class AllJobs {
-  constructor(readonly client: Client) {}
+  readonly client: Client;
+
+  constructor(client: Client) {
+    this.client = client;
+  }
   @LeaderOnly('leader')
   lead(): void {
     events.push('leads');

@@ -10,13 +10,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, createClient } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { type MemberSpec, planMembers, requirePeer, startMember } from '../../../harness/etcd.js';
-import { addPackages, installPackage, pack } from '../../../harness/package.js';
-import { freePort } from '../../../harness/ports.js';
-import { type RunningProcess, startProcess } from '../../../harness/process.js';
-import { needsNightly } from '../../../harness/requirements.js';
+import { type Client, createClient } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { type MemberSpec, planMembers, requirePeer, startMember } from '../../../harness/etcd.ts';
+import { addPackages, installPackage, pack } from '../../../harness/package.ts';
+import { freePort } from '../../../harness/ports.ts';
+import { type RunningProcess, startProcess } from '../../../harness/process.ts';
+import { needsNightly } from '../../../harness/requirements.ts';
 import {
   NEXT,
   NEXT_PACKAGES,
@@ -26,7 +26,7 @@ import {
   outputOf,
   untilPrinted,
   untilReady,
-} from './programs.js';
+} from './programs.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');

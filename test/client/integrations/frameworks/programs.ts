@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { settleTimeoutMs, until } from '../../../harness/cluster.js';
-import type { RunningProcess } from '../../../harness/process.js';
+import { settleTimeoutMs, until } from '../../../harness/cluster.ts';
+import type { RunningProcess } from '../../../harness/process.ts';
 
 export const OTHER_GUIDE = 'express-nextjs-esbuild';
 export const NEXT_PACKAGES = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];

@@ -7,15 +7,15 @@ import { fastifyRateLimit, type RateLimitPluginOptions } from '@fastify/rate-lim
 import { type Options, rateLimit } from 'express-rate-limit';
 import { fastify, type FastifyInstance } from 'fastify';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { Client } from '../../../../client/index.js';
+import type { Client } from '../../../../client/index.ts';
 import {
   expressRateLimitStore,
   fastifyRateLimitStore,
   type RateLimitStoreOptions,
-} from '../../../../client/integrations/rate-limit/index.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { startWithClients } from '../../fixture.js';
-import { driveCluster } from './drive.js';
+} from '../../../../client/integrations/rate-limit/index.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { startWithClients } from '../../fixture.ts';
+import { driveCluster } from './drive.ts';
 
 const WINDOW = 60_000;
 const LIMITS = ['2', ' 2 ', '0', '', 2.5, 0.5, -1, 2e9, Number.MAX_SAFE_INTEGER, Infinity, null] as number[];

@@ -1,8 +1,8 @@
 /** Tests barriers and latches against an in-process member. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../../../client/index.js';
-import { type RunningServer, startServer } from '../../../../server/index.js';
-import { codeOf } from '../../../harness/error-codes.js';
+import { type Client, connect } from '../../../../client/index.ts';
+import { type RunningServer, startServer } from '../../../../server/index.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
 
 let server: RunningServer;
 let clients: readonly Client[];

@@ -1,5 +1,5 @@
-import type { Client } from '../../../../client/index.js';
-import { callUntyped, dateSchema, noop, numberSchema, type RecipeRow } from './row.js';
+import type { Client } from '../../../../client/index.ts';
+import { callUntyped, dateSchema, noop, numberSchema, type RecipeRow } from './row.ts';
 
 const FUTURE_REVISION = 2 ** 40;
 const rate = { limit: 1, window: 1_000 };

@@ -1,7 +1,7 @@
-import { canceled } from '../../../../client/calls/waiting.js';
-import type { Client, LockCallback, RunOptions, Term } from '../../../../client/index.js';
-import { aborted } from '../../fixture.js';
-import { callUntyped, noop, type RecipeRow } from './row.js';
+import { canceled } from '../../../../client/calls/waiting.ts';
+import type { Client, LockCallback, RunOptions, Term } from '../../../../client/index.ts';
+import { aborted } from '../../fixture.ts';
+import { callUntyped, noop, type RecipeRow } from './row.ts';
 
 function becomeLeader(client: Client): Promise<Term> {
   return new Promise((resolve) => {

@@ -1,6 +1,6 @@
 /** Describes a recipe to `contract.slow.test.ts`. */
 import { z } from 'zod';
-import type { Client } from '../../../../client/index.js';
+import type { Client } from '../../../../client/index.ts';
 
 /** The properties that the contract requires of a callback's argument. */
 export interface Owner {

@@ -1,6 +1,6 @@
-import { type Client, type WorkItem, workSet } from '../../../../client/index.js';
-import { aborted } from '../../fixture.js';
-import { callUntyped, dateSchema, noop, numberSchema, type RecipeRow } from './row.js';
+import { type Client, type WorkItem, workSet } from '../../../../client/index.ts';
+import { aborted } from '../../fixture.ts';
+import { callUntyped, dateSchema, noop, numberSchema, type RecipeRow } from './row.ts';
 
 const everySecond = { rule: '* * * * * *', timezone: 'UTC' };
 const queue = (client: Client) => client.queue('x', { value: numberSchema });

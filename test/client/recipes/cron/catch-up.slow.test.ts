@@ -1,7 +1,7 @@
 /** Tests that a pending run is not displaced by another run, such as a triggered one. */
 import { beforeEach, expect, it } from 'vitest';
-import type { CronJob } from '../../../../client/index.js';
-import { Instances } from './instances.js';
+import type { CronJob } from '../../../../client/index.ts';
+import { Instances } from './instances.ts';
 
 type Instance = Awaited<ReturnType<Instances['start']>>;
 let all: Instances;

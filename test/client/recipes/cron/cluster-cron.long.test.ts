@@ -3,14 +3,14 @@ import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import * as imported from 'node-cron';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect, type ConnectOptions } from '../../../../client/index.js';
-import { clusterCron } from '../../../../client/cron-index.js';
-import { systemClock } from '../../../../client/lib/clock.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { type RunningServer, startServer } from '../../../../server/index.js';
-import { NodeCronJob, type Start, until } from './node-cron-job.js';
-import { startCluster } from '../../fixture.js';
-import { advanceExactly } from '../../fixture-internals.js';
+import { type Client, connect, type ConnectOptions } from '../../../../client/index.ts';
+import { clusterCron } from '../../../../client/cron-index.ts';
+import { systemClock } from '../../../../client/lib/clock.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { type RunningServer, startServer } from '../../../../server/index.ts';
+import { NodeCronJob, type Start, until } from './node-cron-job.ts';
+import { startCluster } from '../../fixture.ts';
+import { advanceExactly } from '../../fixture-internals.ts';
 
 /** The CommonJS build of node-cron, which shares no state with the ES module build. */
 const required = createRequire(import.meta.url)('node-cron') as typeof imported;

@@ -1,12 +1,12 @@
 /** Counts the writes that one cron run costs for any number of instances. Virtual time makes the counts exact. */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Client } from '../../../../client/index.js';
-import { clusterCron } from '../../../../client/cron-index.js';
-import { runs } from '../../../harness/seed.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { startCluster } from '../../fixture.js';
-import { advanceExactly } from '../../fixture-internals.js';
+import type { Client } from '../../../../client/index.ts';
+import { clusterCron } from '../../../../client/cron-index.ts';
+import { runs } from '../../../harness/seed.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { startCluster } from '../../fixture.ts';
+import { advanceExactly } from '../../fixture-internals.ts';
 
 const MINUTE_MS = 60_000;
 const TIMEZONE = 'UTC';
@@ -31,8 +31,11 @@ class InstanceGroup {
   readonly clients: Client[] = [];
   readonly runners: Client[] = [];
   #ticks: ((key: string) => Promise<void>)[] = [];
+  readonly cluster: TestCluster;
 
-  constructor(readonly cluster: TestCluster) {}
+  constructor(cluster: TestCluster) {
+    this.cluster = cluster;
+  }
 
   async start(product: 'clusterCron' | 'client.cron', count: number): Promise<void> {
     for (let number = 1; number <= count; number += 1) {

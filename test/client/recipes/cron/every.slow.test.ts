@@ -1,7 +1,7 @@
 /** Tests `client.cron` with a fixed interval, and changes between an interval and a rule. */
 import { beforeEach, expect, expectTypeOf, it } from 'vitest';
-import type { CronOptions, IntervalCronOptions } from '../../../../client/index.js';
-import { Instances } from './instances.js';
+import type { CronOptions, IntervalCronOptions } from '../../../../client/index.ts';
+import { Instances } from './instances.ts';
 
 let all: Instances;
 beforeEach(async () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { checkNodeCron } from '../../../../client/recipes/cron/installed-node-cron.js';
+import { checkNodeCron } from '../../../../client/recipes/cron/installed-node-cron.ts';
 
 const failing = (message: string, code: string) => async () => {
   throw Object.assign(new Error(message), { code });

@@ -1,9 +1,9 @@
 /** Runs `instance-program.ts` as a child process and collects the runs that it reports. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { until } from '../../../harness/cluster.js';
-import { type RunningProcess, startProcess } from '../../../harness/process.js';
-import { compileProgram } from '../../compile-program.js';
+import { until } from '../../../harness/cluster.ts';
+import { type RunningProcess, startProcess } from '../../../harness/process.ts';
+import { compileProgram } from '../../compile-program.ts';
 
 export type Product = 'clusterCron' | 'client.cron';
 

@@ -1,7 +1,7 @@
 /** A cron instance process. Arguments: `PRODUCT NAME RULE ENDPOINTS`. Prints `ready`, then one JSON line per run. */
 import nodeCron from 'node-cron';
-import { connect, type CronRun } from '@quorate/client';
-import { clusterCron } from '@quorate/client/cron';
+import { connect, type CronRun } from '../../../../client/index.ts';
+import { clusterCron } from '../../../../client/cron-index.ts';
 
 const [product, name = '', rule = '', endpoints = ''] = process.argv.slice(2);
 const timezone = 'UTC';

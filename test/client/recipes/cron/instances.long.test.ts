@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, type TestContext } from 'vitest';
-import { connect } from '../../../../client/index.js';
-import { until } from '../../../harness/cluster.js';
-import { requirePeer, useMembers } from '../../../harness/etcd.js';
-import { isNightly } from '../../../harness/seed.js';
-import { type InstanceOptions, InstanceProcess, runsOf } from './instance-process.js';
+import { connect } from '../../../../client/index.ts';
+import { until } from '../../../harness/cluster.ts';
+import { requirePeer, useMembers } from '../../../harness/etcd.ts';
+import { isNightly } from '../../../harness/seed.ts';
+import { type InstanceOptions, InstanceProcess, runsOf } from './instance-process.ts';
 
 const SECONDS = isNightly ? 120 : 20;
 const STOPPED_MS = isNightly ? 15_000 : 5_000;

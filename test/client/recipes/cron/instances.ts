@@ -1,9 +1,9 @@
 /** Runs cron instances, each with its own wall clock, on a virtual-time cluster, and records their job starts. */
 import { expect } from 'vitest';
-import type { Client, CronJob, CronOptions, CronRun, IntervalCronOptions, Schedule } from '../../../../client/index.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { startCluster } from '../../fixture.js';
-import { advanceExactly, connectCustom, type CustomClientOptions } from '../../fixture-internals.js';
+import type { Client, CronJob, CronOptions, CronRun, IntervalCronOptions, Schedule } from '../../../../client/index.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { startCluster } from '../../fixture.ts';
+import { advanceExactly, connectCustom, type CustomClientOptions } from '../../fixture-internals.ts';
 
 export interface Start {
   readonly by: string;
@@ -25,8 +25,11 @@ export class Instances {
   readonly starts: Start[] = [];
   readonly warnings: string[] = [];
   #runner: Client | undefined;
+  readonly cluster: TestCluster;
 
-  private constructor(readonly cluster: TestCluster) {}
+  private constructor(cluster: TestCluster) {
+    this.cluster = cluster;
+  }
 
   static async create(): Promise<Instances> {
     return new Instances(await startCluster({ members: 3 }));

@@ -2,8 +2,8 @@
 import * as nodeCron from 'node-cron';
 import type { ScheduledTask, TaskContext, TaskOptions } from 'node-cron';
 import { vi } from 'vitest';
-import type { Client, CronRun, PastRun } from '../../../../client/index.js';
-import { type ClusterCron, clusterCron, type ClusterCronOptions } from '../../../../client/cron-index.js';
+import type { Client, CronRun, PastRun } from '../../../../client/index.ts';
+import { type ClusterCron, clusterCron, type ClusterCronOptions } from '../../../../client/cron-index.ts';
 
 export interface Start {
   readonly client: Client;

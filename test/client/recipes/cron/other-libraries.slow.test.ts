@@ -3,8 +3,8 @@ import { Cron } from 'croner';
 import * as fc from 'fast-check';
 import { createTask, parse, validate } from 'node-cron';
 import { describe, expect, it } from 'vitest';
-import { slotsOf } from '../../../../client/recipes/cron/slots.js';
-import { runs } from '../../../harness/seed.js';
+import { slotsOf } from '../../../../client/recipes/cron/slots.ts';
+import { runs } from '../../../harness/seed.ts';
 
 const DAY = 86_400_000;
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { expiredEntries } from '../../../../client/recipes/cron/retention.js';
+import { expiredEntries } from '../../../../client/recipes/cron/retention.ts';
 
 const STATES = { S: 'succeeded', F: 'failed', R: 'running', o: 'overlapped', m: 'missed' } as const;
 

@@ -1,12 +1,12 @@
 /** Tests rule changes, crontab syntax, and application keys under a schedule's prefix. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { checkSteps, portableRule } from '../../../../client/recipes/cron/crontab.js';
-import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
-import { specFrom, specText } from '../../../../client/recipes/cron/spec.js';
-import { timingSlots } from '../../../../client/recipes/cron/timing.js';
-import { clusterCron } from '../../../../client/cron-index.js';
-import type { CronOptions } from '../../../../client/index.js';
-import { Instances } from './instances.js';
+import { checkSteps, portableRule } from '../../../../client/recipes/cron/crontab.ts';
+import { loadParser } from '../../../../client/recipes/cron/rule-parser.ts';
+import { specFrom, specText } from '../../../../client/recipes/cron/spec.ts';
+import { timingSlots } from '../../../../client/recipes/cron/timing.ts';
+import { clusterCron } from '../../../../client/cron-index.ts';
+import type { CronOptions } from '../../../../client/index.ts';
+import { Instances } from './instances.ts';
 
 let all: Instances;
 beforeEach(async () => {

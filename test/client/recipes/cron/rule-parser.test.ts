@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
+import { loadParser } from '../../../../client/recipes/cron/rule-parser.ts';
 
 const parse = await loadParser();
 

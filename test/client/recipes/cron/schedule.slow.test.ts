@@ -1,11 +1,11 @@
 /** Tests how the instances of a schedule cooperate, on a whole cluster in virtual time. */
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { CronJob, CronOptions, CronRun } from '../../../../client/index.js';
-import type { Transport } from '../../../../client/transport/transport.js';
-import { asEtcd } from '../../etcd-transport.js';
-import { type Instance, Instances, timeOf } from './instances.js';
-import { PeerNetwork } from '../../../../testing/peer-network.js';
-import { connectCustom } from '../../fixture-internals.js';
+import type { CronJob, CronOptions, CronRun } from '../../../../client/index.ts';
+import type { Transport } from '../../../../client/transport/transport.ts';
+import { asEtcd } from '../../etcd-transport.ts';
+import { type Instance, Instances, timeOf } from './instances.ts';
+import { PeerNetwork } from '../../../../testing/peer-network.ts';
+import { connectCustom } from '../../fixture-internals.ts';
 
 let all: Instances;
 beforeEach(async () => {

@@ -1,9 +1,9 @@
 /** Compares the computed slots with a brute-force scan of every local time around a change of UTC offset. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { RuleFields } from '../../../../client/recipes/cron/days.js';
-import { slotsOf } from '../../../../client/recipes/cron/slots.js';
-import { runs } from '../../../harness/seed.js';
+import type { RuleFields } from '../../../../client/recipes/cron/days.ts';
+import { slotsOf } from '../../../../client/recipes/cron/slots.ts';
+import { runs } from '../../../harness/seed.ts';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;

@@ -1,8 +1,8 @@
 import { parse } from 'node-cron';
 import { describe, expect, it } from 'vitest';
-import type { RuleFields } from '../../../../client/recipes/cron/days.js';
-import { slotsOf } from '../../../../client/recipes/cron/slots.js';
-import { checkTimezone } from '../../../../client/recipes/cron/zone.js';
+import type { RuleFields } from '../../../../client/recipes/cron/days.ts';
+import { slotsOf } from '../../../../client/recipes/cron/slots.ts';
+import { checkTimezone } from '../../../../client/recipes/cron/zone.ts';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;

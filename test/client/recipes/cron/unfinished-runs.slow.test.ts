@@ -1,10 +1,10 @@
 /** Tests that claimed runs survive a stop, a failure and a lost lease. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { clusterCron } from '../../../../client/cron-index.js';
-import type { CronJob, CronOptions } from '../../../../client/index.js';
-import { never, waitFor } from '../../fixture.js';
-import { advanceExactly } from '../../fixture-internals.js';
-import { Instances } from './instances.js';
+import { clusterCron } from '../../../../client/cron-index.ts';
+import type { CronJob, CronOptions } from '../../../../client/index.ts';
+import { never, waitFor } from '../../fixture.ts';
+import { advanceExactly } from '../../fixture-internals.ts';
+import { Instances } from './instances.ts';
 
 let all: Instances;
 beforeEach(async () => {

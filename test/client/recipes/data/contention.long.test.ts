@@ -1,9 +1,9 @@
 /** Many transactions on one key, counted on virtual time. */
 import { expect, it } from 'vitest';
-import type { Client } from '../../../../client/index.js';
-import { Bottleneck } from '../../bottleneck.js';
-import { advanceExactly } from '../../fixture-internals.js';
-import { startWithClients } from '../../fixture.js';
+import type { Client } from '../../../../client/index.ts';
+import { Bottleneck } from '../../bottleneck.ts';
+import { advanceExactly } from '../../fixture-internals.ts';
+import { startWithClients } from '../../fixture.ts';
 
 /** Starts concurrent increments, and returns how many succeed. `work` runs between the read and the commit. */
 async function increment(client: Client, calls: number, work?: () => unknown, options = {}): Promise<number> {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { type Client, QuorateError, type Transaction } from '../../../../client/index.js';
-import { asEtcd } from '../../etcd-transport.js';
-import { errorOf, startWithClients } from '../../fixture.js';
-import { connectCustom } from '../../fixture-internals.js';
+import { type Client, QuorateError, type Transaction } from '../../../../client/index.ts';
+import { asEtcd } from '../../etcd-transport.ts';
+import { errorOf, startWithClients } from '../../fixture.ts';
+import { connectCustom } from '../../fixture-internals.ts';
 
 const times = <T>(count: number, call: (index: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, (_, index) => call(index)));

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
 import { z } from 'zod';
-import { add, append, type Client, type Transaction } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { type TestCluster, testCluster } from '../../../../testing/index.js';
+import { add, append, type Client, type Transaction } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { type TestCluster, testCluster } from '../../../../testing/index.ts';
 
 let cluster: TestCluster;
 let client: Client;

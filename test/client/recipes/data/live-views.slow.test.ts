@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, del, put } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { errorOf, startWithClients } from '../../fixture.js';
+import { type Client, del, put } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { errorOf, startWithClients } from '../../fixture.ts';
 
 const value = z.number();
 const compact = async (client: Client): Promise<unknown> =>

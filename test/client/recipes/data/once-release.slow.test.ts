@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { startWithClients } from '../../fixture.js';
+import { startWithClients } from '../../fixture.ts';
 
 /** Longer than the timeout of one attempt to store the result, and shorter than `lockTtl`. */
 const OUTAGE_MS = 45_000;

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { pause } from '../../../../client/calls/waiting.js';
-import { type RateDecision, RateLimiter } from '../../../../client/recipes/data/rate-limiter.js';
-import { Reservations } from '../../../../client/recipes/data/reservations.js';
-import type { RecipeDeps } from '../../../../client/recipes/runtime/recipe-deps.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import { pause } from '../../../../client/calls/waiting.ts';
+import { type RateDecision, RateLimiter } from '../../../../client/recipes/data/rate-limiter.ts';
+import { Reservations } from '../../../../client/recipes/data/reservations.ts';
+import type { RecipeDeps } from '../../../../client/recipes/runtime/recipe-deps.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
 
 const HOUR = 3_600_000;
 const ROUND_TRIP_MS = 100;

@@ -1,8 +1,8 @@
 /** Tests that each typed write either stores what a read returns, or is refused. */
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import type { Client, Codec } from '../../../../client/index.js';
-import { errorOf, startWithClients } from '../../fixture.js';
+import type { Client, Codec } from '../../../../client/index.ts';
+import { errorOf, startWithClients } from '../../fixture.ts';
 
 type Write = (client: Client, value: z.ZodType, input: unknown) => Promise<unknown>;
 

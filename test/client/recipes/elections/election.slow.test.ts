@@ -1,8 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { put, QuorateError, type Term, whenHeld } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { errorOf, startCluster } from '../../fixture.js';
+import { put, QuorateError, type Term, whenHeld } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { errorOf, startCluster } from '../../fixture.ts';
 
 async function start() {
   const cluster = await startCluster();

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { del, type FeedBatch, type FeedConsumeOptions, type FeedSink, put } from '../../../../client/index.js';
-import { errorOf, never, startWithClients } from '../../fixture.js';
-import { changeAlarm } from '../../fixture-internals.js';
+import { del, type FeedBatch, type FeedConsumeOptions, type FeedSink, put } from '../../../../client/index.ts';
+import { errorOf, never, startWithClients } from '../../fixture.ts';
+import { changeAlarm } from '../../fixture-internals.ts';
 
 function keysOf(batch: FeedBatch): string[] {
   if (batch.kind === 'initial') return batch.entries.map(({ key }) => key);
@@ -43,8 +43,11 @@ class MemorySink implements FeedSink {
   cursor = 0;
   kinds: string[] = [];
   fails: 'before' | 'after' | undefined;
+  readonly apply: (batch: FeedBatch) => unknown;
 
-  constructor(readonly apply: (batch: FeedBatch) => unknown = copy) {}
+  constructor(apply: (batch: FeedBatch) => unknown = copy) {
+    this.apply = apply;
+  }
 
   async load() {
     this.kinds = [];

@@ -2,10 +2,10 @@
  * A process that copies a prefix into PostgreSQL until it is killed. Arguments: `ENDPOINT PREFIX POSTGRES_PORT`. After
  * SIGUSR2, it kills itself between the next commit in PostgreSQL and the commit of the cursor in the cluster.
  */
-import { connect, type FeedSink } from '@quorate/client';
-import { postgresSink } from '@quorate/client/fence';
+import { connect, type FeedSink } from '../../../../client/index.ts';
+import { postgresSink } from '../../../../client/integrations/fence/index.ts';
 import { Pool } from 'pg';
-import { applyBatch } from './postgres-copy.js';
+import { applyBatch } from './postgres-copy.ts';
 
 const TTL_MS = 2_000;
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { type Client, del, type FeedBatch, type FeedSink, put, QuorateError } from '../../../../client/index.js';
-import { FeedCursors } from '../../../../server/member/maintenance/feed-cursors.js';
-import { errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
-import { countCommands, leaderOf } from '../../fixture-internals.js';
+import { type Client, del, type FeedBatch, type FeedSink, put, QuorateError } from '../../../../client/index.ts';
+import { FeedCursors } from '../../../../server/member/maintenance/feed-cursors.ts';
+import { errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.ts';
+import { countCommands, leaderOf } from '../../fixture-internals.ts';
 
 function textOf(batch: FeedBatch): string {
   if (batch.kind === 'initial') return batch.entries.map(({ key }) => key).join('+');

@@ -1,6 +1,6 @@
 /** A copy of a key range in PostgreSQL, with a log of everything that a feed has delivered. */
 import type { Pool, PoolClient } from 'pg';
-import type { FeedBatch, KeyValue } from '../../../../client/index.js';
+import type { FeedBatch, KeyValue } from '../../../../client/index.ts';
 
 /** A row of the table `deliveries`: an event, or the start or end of a snapshot. */
 export interface Delivery {

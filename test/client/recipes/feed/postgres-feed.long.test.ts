@@ -6,22 +6,22 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Pool } from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { revision } from '../../../../client/core/ids.js';
-import { createFeedCursors } from '../../../../client/integrations/fence/index.js';
-import { connect } from '../../../../client/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { until } from '../../../harness/cluster.js';
-import { useMembers } from '../../../harness/etcd.js';
-import { type RunningProcess, startProcess } from '../../../harness/process.js';
-import { firstSeed, runs } from '../../../harness/seed.js';
-import { needsNightly } from '../../../harness/requirements.js';
-import { compileProgram } from '../../compile-program.js';
-import { useDatabase } from '../../integrations/fence/databases.js';
-import { openPool } from '../../integrations/fence/postgres-register.js';
-import { HistoryRecorder } from '../../watches/history-recorder.js';
-import { StoreHistory } from '../../watches/store-history.js';
-import { WATCHED, Workload } from '../../watches/workload.js';
-import { CREATE_COPY, type Delivery, readCopy, readDeliveries } from './postgres-copy.js';
+import { revision } from '../../../../client/core/ids.ts';
+import { createFeedCursors } from '../../../../client/integrations/fence/index.ts';
+import { connect } from '../../../../client/index.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { until } from '../../../harness/cluster.ts';
+import { useMembers } from '../../../harness/etcd.ts';
+import { type RunningProcess, startProcess } from '../../../harness/process.ts';
+import { firstSeed, runs } from '../../../harness/seed.ts';
+import { needsNightly } from '../../../harness/requirements.ts';
+import { compileProgram } from '../../compile-program.ts';
+import { useDatabase } from '../../integrations/fence/databases.ts';
+import { openPool } from '../../integrations/fence/postgres-register.ts';
+import { HistoryRecorder } from '../../watches/history-recorder.ts';
+import { StoreHistory } from '../../watches/store-history.ts';
+import { WATCHED, Workload } from '../../watches/workload.ts';
+import { CREATE_COPY, type Delivery, readCopy, readDeliveries } from './postgres-copy.ts';
 
 const KILLS = runs({ always: 0, nightly: 100 });
 /**
@@ -38,11 +38,13 @@ const EVENTS: readonly Delivery['kind'][] = ['put', 'delete'];
 /** Two consumer processes: the active one and a standby. */
 class Consumers {
   readonly #running = new Set<RunningProcess>();
+  readonly pool: Pool;
+  readonly start: () => Promise<RunningProcess>;
 
-  constructor(
-    readonly pool: Pool,
-    readonly start: () => Promise<RunningProcess>,
-  ) {}
+  constructor(pool: Pool, start: () => Promise<RunningProcess>) {
+    this.pool = pool;
+    this.start = start;
+  }
 
   /** Replaces a killed consumer, and returns the first consumer other than `paused` that delivers one of `kinds`. */
   async untilActive(kinds = EVENTS, paused?: RunningProcess): Promise<RunningProcess> {

@@ -1,8 +1,8 @@
 /** The cluster loses writes that a feed has delivered, and then reuses their revisions. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Client, FeedBatch, FeedSink } from '../../../../client/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import type { Client, FeedBatch, FeedSink } from '../../../../client/index.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { SdkCluster } from '../../sdk-cluster.ts';
 
 const CURSOR = 'feed/f/cursor';
 const LOST_WRITES = 3;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { errorOf, startWithClients } from '../../fixture.js';
+import { errorOf, startWithClients } from '../../fixture.ts';
 
 /** Longer than each test, so that no lock is freed by the expiry of its lease. */
 const ttl = 600_000;

@@ -1,7 +1,7 @@
 /** Tests that async work which outlives the callback of `run` no longer counts as holding the lock. */
 import { AsyncResource } from 'node:async_hooks';
 import { expect, it } from 'vitest';
-import { startCluster } from '../../fixture.js';
+import { startCluster } from '../../fixture.ts';
 
 it('async work started inside mutex.run counts as a reentrant caller only until the callback returns', async () => {
   const cluster = await startCluster();

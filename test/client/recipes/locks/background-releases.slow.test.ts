@@ -1,9 +1,9 @@
 /** Tests the option `waitForRelease: false` on virtual time. */
 import { describe, expect, it, vi } from 'vitest';
-import { type Client, type LockCallback, put, type RunOptions } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { BACKGROUND_RELEASES_MAX } from '../../../../client/recipes/locks/background-releases.js';
-import { errorOf, startCluster, waitFor } from '../../fixture.js';
+import { type Client, type LockCallback, put, type RunOptions } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { BACKGROUND_RELEASES_MAX } from '../../../../client/recipes/locks/background-releases.ts';
+import { errorOf, startCluster, waitFor } from '../../fixture.ts';
 
 type Run = (client: Client, body: LockCallback<unknown>, options: RunOptions) => Promise<unknown>;
 

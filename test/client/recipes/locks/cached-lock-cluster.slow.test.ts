@@ -1,7 +1,7 @@
 /** Tests cached and held locks on three members in virtual time, with late writes, silent connections and elections. */
 import { expect, it } from 'vitest';
-import { type Grant, put } from '../../../../client/index.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import { type Grant, put } from '../../../../client/index.ts';
+import { SdkCluster } from '../../sdk-cluster.ts';
 
 async function started(seed: number) {
   const cluster = new SdkCluster(3, { seed });

@@ -1,10 +1,10 @@
 /** Tests mutexes with `keepFor`: the log entries that caching saves, and the guarantees that other clients keep. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { type Client, connect, fence, isQuorateError, type Mutex, put } from '../../../../client/index.js';
-import { type RunningServer, startServer } from '../../../../server/index.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { ServerGrants } from './server-grants.js';
-import { runs } from '../../../harness/seed.js';
+import { type Client, connect, fence, isQuorateError, type Mutex, put } from '../../../../client/index.ts';
+import { type RunningServer, startServer } from '../../../../server/index.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { ServerGrants } from './server-grants.ts';
+import { runs } from '../../../harness/seed.ts';
 
 const KEEP_MS = 60_000;
 /** The tokens reserved per grant. This many uses cost only two log entries. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { Bottleneck } from '../../bottleneck.js';
-import { errorOf, startCluster } from '../../fixture.js';
+import { Bottleneck } from '../../bottleneck.ts';
+import { errorOf, startCluster } from '../../fixture.ts';
 
 const nothing = (): undefined => undefined;
 

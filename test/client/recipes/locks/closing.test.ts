@@ -1,7 +1,7 @@
 /** Tests closing a client while it holds locks. */
 import { expect, it } from 'vitest';
-import type { Client, Term } from '../../../../client/index.js';
-import { aborted, startWithClients } from '../../fixture.js';
+import type { Client, Term } from '../../../../client/index.ts';
+import { aborted, startWithClients } from '../../fixture.ts';
 
 const untilStopped = (term: Term): Promise<unknown> =>
   new Promise((resolve) => term.signal.addEventListener('abort', resolve));

@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect } from '../../../../client/index.js';
-import { startServer } from '../../../../server/index.js';
-import { errorOf, startWithClients } from '../../fixture.js';
-import { ROUND_TRIP_MS, type SlowNetwork, startSlowNetwork } from '../../slow-network.js';
+import { type Client, connect } from '../../../../client/index.ts';
+import { startServer } from '../../../../server/index.ts';
+import { errorOf, startWithClients } from '../../fixture.ts';
+import { ROUND_TRIP_MS, type SlowNetwork, startSlowNetwork } from '../../slow-network.ts';
 
 /** Longer than each test, so that no lock is freed by the expiry of its lease. */
 const ttl = 600_000;

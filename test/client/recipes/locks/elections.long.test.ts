@@ -8,15 +8,15 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../../../client/index.js';
-import { type Random, seededRandom } from '../../../../server/lib/random.js';
-import { seed } from '../../../integration/e2e/subject.js';
-import { type Cluster, until, withCluster } from '../../../harness/cluster.js';
-import { requirePeer } from '../../../harness/etcd.js';
-import { monotonicMs } from '../../../harness/monotonic.js';
-import { Candidates } from './candidates/candidates.js';
-import { gapLimitMs, gapsOf, checkObservations, checkTerms, type Outage, type Seen } from './candidates/checker.js';
-import { isNightly } from '../../../harness/seed.js';
+import { type Client, connect } from '../../../../client/index.ts';
+import { type Random, seededRandom } from '../../../../server/lib/random.ts';
+import { seed } from '../../../integration/e2e/subject.ts';
+import { type Cluster, until, withCluster } from '../../../harness/cluster.ts';
+import { requirePeer } from '../../../harness/etcd.ts';
+import { monotonicMs } from '../../../harness/monotonic.ts';
+import { Candidates } from './candidates/candidates.ts';
+import { gapLimitMs, gapsOf, checkObservations, checkTerms, type Outage, type Seen } from './candidates/checker.ts';
+import { isNightly } from '../../../harness/seed.ts';
 
 /** The minimum duration. At least one round of faults always runs. */
 const durationMs = isNightly ? 300_000 : 0;

@@ -1,8 +1,8 @@
 /** Tests the ways in which a lock can end, beyond the rules that `contract.slow.test.ts` checks for every recipe. */
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { CoordinationDefinition } from '../../../../proto/gen/quorate/v1/coordination.ts';
 import { describe, expect, it } from 'vitest';
-import { type Client, cmp, type Grant, type Lease, put } from '../../../../client/index.js';
-import { aborted, errorOf, never, OUTAGE_MS, startWithClients, waitFor } from '../../fixture.js';
+import { type Client, cmp, type Grant, type Lease, put } from '../../../../client/index.ts';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients, waitFor } from '../../fixture.ts';
 
 const lockDelay = 20_000;
 const ignore = (): void => undefined;

@@ -1,8 +1,8 @@
 /** Tests locks with `duration` and `owner` on virtual time. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { type Client, extendLock, type Grant, put, releaseLock } from '../../../../client/index.js';
-import { type TestCluster, testCluster } from '../../../../testing/index.js';
-import { advanceExactly, changeAlarm, connectCustom, internalsOf, leaderOf } from '../../fixture-internals.js';
+import { type Client, extendLock, type Grant, put, releaseLock } from '../../../../client/index.ts';
+import { type TestCluster, testCluster } from '../../../../testing/index.ts';
+import { advanceExactly, changeAlarm, connectCustom, internalsOf, leaderOf } from '../../fixture-internals.ts';
 
 const owner = 'checkout-17';
 const withCode = (code: string, text = '') => expect.objectContaining({ code, message: expect.stringContaining(text) });

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { type Transition, TRANSITIONS } from '../../../../client/core/grant-fate.js';
-import { GrantWorld, type Variant } from './grant-world.js';
+import { type Transition, TRANSITIONS } from '../../../../client/core/grant-fate.ts';
+import { GrantWorld, type Variant } from './grant-world.ts';
 
 interface Order {
   readonly variant: Variant;

@@ -1,10 +1,10 @@
 /** Tests the values that arrive with a lock: the `read` option and `entry`. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type AcquireOptions, type Client, connect, type Grant, put, type Term } from '../../../../client/index.js';
-import { createConfig, startServer } from '../../../../server/index.js';
-import { ANY_PORTS } from '../../../harness/ports.js';
-import { errorOf, startCluster, startWithClients } from '../../fixture.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import { type AcquireOptions, type Client, connect, type Grant, put, type Term } from '../../../../client/index.ts';
+import { createConfig, startServer } from '../../../../server/index.ts';
+import { ANY_PORTS } from '../../../harness/ports.ts';
+import { errorOf, startCluster, startWithClients } from '../../fixture.ts';
+import { SdkCluster } from '../../sdk-cluster.ts';
 
 type Run = (client: Client, body: (lock: Grant | Term) => unknown, options: AcquireOptions) => Promise<unknown>;
 

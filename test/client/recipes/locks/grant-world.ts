@@ -3,18 +3,18 @@
  * the lock's actual state in the cluster, and checks the application's results against that state.
  */
 import assert from 'node:assert/strict';
-import { Lease } from '../../../../client/api/lease.js';
-import type { ReleaseOutcome } from '../../../../client/api/txn-releases.js';
-import type { CallOptions } from '../../../../client/calls/caller.js';
-import { withTimeout } from '../../../../client/calls/waiting.js';
-import { QuorateError } from '../../../../client/core/quorate-error.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { Grant, type GrantArgs } from '../../../../client/recipes/locks/grant.js';
-import { LockLeaseUse } from '../../../../client/recipes/locks/release.js';
-import { runUnder } from '../../../../client/recipes/locks/run-under.js';
-import { RunningTasks } from '../../../../client/recipes/supervision/running-tasks.js';
-import type { Request } from '../../../../client/wire/request.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import { Lease } from '../../../../client/api/lease.ts';
+import type { ReleaseOutcome } from '../../../../client/api/txn-releases.ts';
+import type { CallOptions } from '../../../../client/calls/caller.ts';
+import { withTimeout } from '../../../../client/calls/waiting.ts';
+import { QuorateError } from '../../../../client/core/quorate-error.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { Grant, type GrantArgs } from '../../../../client/recipes/locks/grant.ts';
+import { LockLeaseUse } from '../../../../client/recipes/locks/release.ts';
+import { runUnder } from '../../../../client/recipes/locks/run-under.ts';
+import { RunningTasks } from '../../../../client/recipes/supervision/running-tasks.ts';
+import type { Request } from '../../../../client/wire/request.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
 
 export interface Variant {
   /** Whether the lease has `releaseOnDisconnect`. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { put } from '../../../../client/index.js';
-import { startWithClients } from '../../fixture.js';
+import { put } from '../../../../client/index.ts';
+import { startWithClients } from '../../fixture.ts';
 
 const items = (count: number, cart = 0): string[] => Array.from({ length: count }, (_, at) => `item/${cart}/${at}`);
 

@@ -3,13 +3,13 @@
  * expire. It checks that holders never overlap, no lock gets stuck, and tokens rise.
  */
 import { describe, expect, it } from 'vitest';
-import { type Client, type Grant, isQuorateError } from '../../../../client/index.js';
-import { type Random, seededRandom } from '../../../../server/lib/random.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { runs } from '../../../harness/seed.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { startCluster } from '../../fixture.js';
-import { advanceExactly, internalsOf, leaderOf } from '../../fixture-internals.js';
+import { type Client, type Grant, isQuorateError } from '../../../../client/index.ts';
+import { type Random, seededRandom } from '../../../../server/lib/random.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { runs } from '../../../harness/seed.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { startCluster } from '../../fixture.ts';
+import { advanceExactly, internalsOf, leaderOf } from '../../fixture-internals.ts';
 
 /** The tests use virtual time. The long timeout only allows for a busy machine. */
 const longTimeout = { timeout: 300_000 };

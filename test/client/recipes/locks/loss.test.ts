@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { isLockLost, put, QuorateError } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { Bottleneck } from '../../bottleneck.js';
-import { aborted, errorOf, never, startCluster, waitFor } from '../../fixture.js';
+import { isLockLost, put, QuorateError } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { Bottleneck } from '../../bottleneck.ts';
+import { aborted, errorOf, never, startCluster, waitFor } from '../../fixture.ts';
 
 async function start() {
   const cluster = await startCluster();

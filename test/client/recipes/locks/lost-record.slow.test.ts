@@ -1,9 +1,9 @@
 /** Tests how the members record the locks that a client gives up. */
 import { describe, expect, it } from 'vitest';
-import { NOBODY } from '../../../../server/state/model/caller.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { aborted, startCluster } from '../../fixture.js';
-import { leaderOf } from '../../fixture-internals.js';
+import { NOBODY } from '../../../../server/state/model/caller.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { aborted, startCluster } from '../../fixture.ts';
+import { leaderOf } from '../../fixture-internals.ts';
 
 function lossesOf(cluster: TestCluster): readonly string[] {
   const events = leaderOf(cluster).diagnosis.events(0, Infinity, NOBODY);

@@ -1,12 +1,12 @@
 /** Tests the SDK's locks, semaphores and elections against an in-process member. */
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, fence, get, put } from '../../../../client/index.js';
-import { type Clock, systemClock } from '../../../../client/lib/clock.js';
-import { type RunningServer, startServer } from '../../../../server/index.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { CountingClock } from '../../counting-clock.js';
-import { ServerGrants } from './server-grants.js';
+import { type Client, connect, fence, get, put } from '../../../../client/index.ts';
+import { type Clock, systemClock } from '../../../../client/lib/clock.ts';
+import { type RunningServer, startServer } from '../../../../server/index.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { CountingClock } from '../../counting-clock.ts';
+import { ServerGrants } from './server-grants.ts';
 
 let server: RunningServer;
 let grants: ServerGrants;

@@ -1,9 +1,9 @@
 /** Tests how a client learns that a lock request is granted, wanted or lost. */
-import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { CoordinationDefinition } from '../../../../proto/gen/quorate/v1/coordination.ts';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Client } from '../../../../client/index.js';
-import { aborted, OUTAGE_MS, startCluster, startWithClients, waitFor } from '../../fixture.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import type { Client } from '../../../../client/index.ts';
+import { aborted, OUTAGE_MS, startCluster, startWithClients, waitFor } from '../../fixture.ts';
+import { SdkCluster } from '../../sdk-cluster.ts';
 
 const MANY = 10_000;
 const many = <Item>(length: number, create: (index: number) => Item) => Array.from({ length }, (_, at) => create(at));

@@ -1,7 +1,7 @@
 /** Tests that locks, elections and barriers refuse bad options, and that the calls that give them up only warn. */
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../../../client/index.js';
-import { startCluster, startWithClients } from '../../fixture.js';
+import type { Client } from '../../../../client/index.ts';
+import { startCluster, startWithClients } from '../../fixture.ts';
 
 const noop = (): void => undefined;
 const semaphore = (client: Client) => client.semaphore('a', { permits: 1 });

@@ -1,10 +1,10 @@
 /** Tests the confirmation of locks with `outageGrace` after a rollback of all disks, and with few permissions. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { whenHeld } from '../../../../client/index.js';
+import { whenHeld } from '../../../../client/index.ts';
 import { z } from 'zod';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { enableAuth, ROOT } from '../../auth-fixture.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { enableAuth, ROOT } from '../../auth-fixture.ts';
+import { SdkCluster } from '../../sdk-cluster.ts';
 
 const OPTIONS = { ttl: 5_000, outageGrace: 120_000 };
 

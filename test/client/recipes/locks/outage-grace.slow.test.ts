@@ -1,9 +1,9 @@
 /** Tests leases, locks and elections with `outageGrace` on virtual time. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { type Client, put, type Term, whenHeld } from '../../../../client/index.js';
-import { fencingHeader } from '../../../../client/integrations/fence/index.js';
-import { type TestCluster, testCluster } from '../../../../testing/index.js';
-import { advanceExactly, changeAlarm } from '../../fixture-internals.js';
+import { type Client, put, type Term, whenHeld } from '../../../../client/index.ts';
+import { fencingHeader } from '../../../../client/integrations/fence/index.ts';
+import { type TestCluster, testCluster } from '../../../../testing/index.ts';
+import { advanceExactly, changeAlarm } from '../../fixture-internals.ts';
 
 const options = { outageGrace: 120_000 };
 const withCode = (code: string) => expect.objectContaining({ code });

@@ -1,11 +1,11 @@
 /** Tests that every recipe call without a timeout survives a long outage of the cluster. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { type Client, type Grant, type Presence, put, type Term, type TryRunResult } from '../../../../client/index.js';
-import type { Transport } from '../../../../client/transport/transport.js';
-import { runs } from '../../../harness/seed.js';
-import { asEtcd } from '../../etcd-transport.js';
-import { type TestCluster, testCluster } from '../../../../testing/index.js';
-import { advanceExactly, connectCustom } from '../../fixture-internals.js';
+import { type Client, type Grant, type Presence, put, type Term, type TryRunResult } from '../../../../client/index.ts';
+import type { Transport } from '../../../../client/transport/transport.ts';
+import { runs } from '../../../harness/seed.ts';
+import { asEtcd } from '../../etcd-transport.ts';
+import { type TestCluster, testCluster } from '../../../../testing/index.ts';
+import { advanceExactly, connectCustom } from '../../fixture-internals.ts';
 
 const HOUR_MS = 3_600_000;
 /** At least twice the session TTL, and a multiple of the ten minutes between the runs of the schedule. */

@@ -1,8 +1,8 @@
 /** Tests the options `owner` and `after` of `client.locks.query`. */
-import { CoordinationDefinition, GrantMode } from '@quorate/proto/quorate/v1/coordination.js';
+import { CoordinationDefinition, GrantMode } from '../../../../proto/gen/quorate/v1/coordination.ts';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { Client, LockQueryOptions } from '../../../../client/index.js';
-import { type TestCluster, testCluster } from '../../../../testing/index.js';
+import type { Client, LockQueryOptions } from '../../../../client/index.ts';
+import { type TestCluster, testCluster } from '../../../../testing/index.ts';
 
 const duration = 60_000;
 let cluster: TestCluster;

@@ -1,10 +1,10 @@
 /** Tests `releaseOp` on real members in virtual time. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { add, type Client, cmp, get, type Grant, type GrantEvent, put } from '../../../../client/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { startCluster } from '../../fixture.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import { add, type Client, cmp, get, type Grant, type GrantEvent, put } from '../../../../client/index.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { startCluster } from '../../fixture.ts';
+import { SdkCluster } from '../../sdk-cluster.ts';
 
 let cluster: SdkCluster;
 let client: Client;

@@ -1,17 +1,17 @@
 /** Tests the release of grants while the cluster does not respond. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { GrantNotices } from '../../../../client/calls/session/grant-notices.js';
-import type { Lease } from '../../../../client/api/lease.js';
-import type { Caller } from '../../../../client/calls/caller.js';
-import { Grant } from '../../../../client/recipes/locks/grant.js';
-import { type ReleaseDeps, releaseAbandoned } from '../../../../client/recipes/locks/release.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import type { LeaseUse } from '../../../../client/recipes/runtime/lease-pool.js';
-import { type ErrorCode, QuorateError } from '../../../../client/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import { GrantNotices } from '../../../../client/calls/session/grant-notices.ts';
+import type { Lease } from '../../../../client/api/lease.ts';
+import type { Caller } from '../../../../client/calls/caller.ts';
+import { Grant } from '../../../../client/recipes/locks/grant.ts';
+import { type ReleaseDeps, releaseAbandoned } from '../../../../client/recipes/locks/release.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import type { LeaseUse } from '../../../../client/recipes/runtime/lease-pool.ts';
+import { type ErrorCode, QuorateError } from '../../../../client/index.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
 
 type Answer = ErrorCode | boolean;
 

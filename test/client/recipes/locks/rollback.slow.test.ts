@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import type { Client } from '../../../../client/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import type { Client } from '../../../../client/index.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { SdkCluster } from '../../sdk-cluster.ts';
 
 const OPTIONS = { ttl: 5_000 };
 const JOBS = { value: z.string() };

@@ -1,8 +1,8 @@
 /** Tests `run` and `tryRun` of all locks, the stop signals, `client.state` and the replacement of a schedule. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Client, CronRun, LockCallback, TryRunResult } from '../../../../client/index.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { aborted, startCluster } from '../../fixture.js';
+import type { Client, CronRun, LockCallback, TryRunResult } from '../../../../client/index.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { aborted, startCluster } from '../../fixture.ts';
 
 let cluster: TestCluster;
 let a: Client;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Client, RunOptions } from '../../../../client/index.js';
-import { errorOf, startCluster, startWithClients } from '../../fixture.js';
+import type { Client, RunOptions } from '../../../../client/index.ts';
+import { errorOf, startCluster, startWithClients } from '../../fixture.ts';
 
 type Run = (body: () => unknown, options?: RunOptions) => Promise<unknown>;
 const noop = (): void => undefined;

@@ -5,8 +5,8 @@ import {
   GrantDescribeResponse,
   GrantForceRequest,
   type GrantQueue,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import type { RunningServer } from '../../../../server/index.js';
+} from '../../../../proto/gen/quorate/v1/coordination.ts';
+import type { RunningServer } from '../../../../server/index.ts';
 
 export class ServerGrants {
   readonly #server: RunningServer;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { Transport } from '../../../../client/transport/transport.js';
-import { advanceExactly, connectCustom } from '../../fixture-internals.js';
-import { startCluster } from '../../fixture.js';
+import type { Transport } from '../../../../client/transport/transport.ts';
+import { advanceExactly, connectCustom } from '../../fixture-internals.ts';
+import { startCluster } from '../../fixture.ts';
 
 /** Keepalive streams never open, as if each step of their handshakes took another slice. */
 function withoutKeepalives(transport: Transport): Transport {

@@ -1,6 +1,6 @@
 /** An application's tests may stub public methods, to simulate a taken lock or a failure. */
 import { expect, it } from 'vitest';
-import { startWithClients } from '../../fixture.js';
+import { startWithClients } from '../../fixture.ts';
 
 it.each(['mutex', 'semaphore'])('run and tryRun of a %s call its acquire and tryAcquire', async (kind) => {
   const { client } = await startWithClients();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../../../client/index.js';
-import { aborted, errorOf, startCluster } from '../../fixture.js';
+import type { Client } from '../../../../client/index.ts';
+import { aborted, errorOf, startCluster } from '../../fixture.ts';
 
 type Run = (timeout: number) => Promise<unknown>;
 const hold = ({ stopSignal }: { stopSignal: AbortSignal }) => aborted(stopSignal);

@@ -9,7 +9,7 @@
  * - A callback that throws synchronously keeps its lock. So the callbacks of the reference run return promises.
  * - An aborted signal takes precedence over a NotSupportedError. So no request has both faults.
  */
-import type { LockInfo, LockRequestOptions, WebLock, WebLocks } from '../../../../client/index.js';
+import type { LockInfo, LockRequestOptions, WebLock, WebLocks } from '../../../../client/index.ts';
 
 interface RequestStep {
   readonly kind: 'request';

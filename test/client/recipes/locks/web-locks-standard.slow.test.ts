@@ -2,10 +2,10 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { firstSeed, runs } from '../../../harness/seed.js';
-import { startCluster } from '../../fixture.js';
-import { generateProgram, type Observation, runProgram } from './web-lock-programs.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { firstSeed, runs } from '../../../harness/seed.ts';
+import { startCluster } from '../../fixture.ts';
+import { generateProgram, type Observation, runProgram } from './web-lock-programs.ts';
 
 const root = resolve(import.meta.dirname, '../../../..');
 const first = firstSeed();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { type LockRequestOptions, put, type WebLock, type Client } from '../../../../client/index.js';
-import { aborted, errorOf, OUTAGE_MS, startCluster, startWithClients } from '../../fixture.js';
+import { type LockRequestOptions, put, type WebLock, type Client } from '../../../../client/index.ts';
+import { aborted, errorOf, OUTAGE_MS, startCluster, startWithClients } from '../../fixture.ts';
 
 const noop = (): void => undefined;
 const upTo = (length: number): number[] => Array.from({ length }, (_, index) => index);

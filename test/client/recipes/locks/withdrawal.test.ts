@@ -1,7 +1,7 @@
 /** Tests the withdrawal of a request for an expiring lock whose response was lost. */
 import { expect, it, onTestFinished } from 'vitest';
-import { extendLock } from '../../../../client/index.js';
-import { testCluster } from '../../../../testing/index.js';
+import { extendLock } from '../../../../client/index.ts';
+import { testCluster } from '../../../../testing/index.ts';
 
 it.each([
   ['spares a lock that another process has extended', true],

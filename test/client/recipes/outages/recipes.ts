@@ -1,11 +1,11 @@
 /** Every recipe with default options, and the rules that it must follow in an outage. */
 import { expect } from 'vitest';
-import { type Client, type Grant, isLockLost, type Term, workSet } from '../../../../client/index.js';
-import { NOBODY } from '../../../../server/state/model/caller.js';
-import { aborted } from '../../fixture.js';
-import { leaderOf } from '../../fixture-internals.js';
-import { runOneItem } from '../contract/worker-rows.js';
-import { type Recipe, TTL_MS } from './scenario.js';
+import { type Client, type Grant, isLockLost, type Term, workSet } from '../../../../client/index.ts';
+import { NOBODY } from '../../../../server/state/model/caller.ts';
+import { aborted } from '../../fixture.ts';
+import { leaderOf } from '../../fixture-internals.ts';
+import { runOneItem } from '../contract/worker-rows.ts';
+import { type Recipe, TTL_MS } from './scenario.ts';
 
 type Handle = Pick<Grant, 'token' | 'signal'>;
 type Start<Argument = unknown> = (

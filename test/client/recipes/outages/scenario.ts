@@ -1,7 +1,7 @@
 /** Runs a set of recipes through one outage of a shared cluster, on virtual time. */
-import type { Client } from '../../../../client/index.js';
-import type { TestCluster } from '../../../../testing/index.js';
-import { startCluster } from '../../fixture.js';
+import type { Client } from '../../../../client/index.ts';
+import type { TestCluster } from '../../../../testing/index.ts';
+import { startCluster } from '../../fixture.ts';
 
 export const TTL_MS = 10_000;
 

@@ -1,7 +1,7 @@
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { LeaseDefinition } from '../../../../proto/gen/etcd/lease.ts';
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../../../client/client.js';
-import { aborted, startWithClients } from '../../fixture.js';
+import type { Client } from '../../../../client/client.ts';
+import { aborted, startWithClients } from '../../fixture.ts';
 
 const TTL_MS = 40_000;
 const RECONNECT_MS = 9_000;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { aborted, startWithClients } from '../../fixture.js';
-import { countCommands } from '../../fixture-internals.js';
-import { NAMES, OUTAGES, startFleet } from '../fleet.js';
+import { aborted, startWithClients } from '../../fixture.ts';
+import { countCommands } from '../../fixture-internals.ts';
+import { NAMES, OUTAGES, startFleet } from '../fleet.ts';
 
 describe.each(OUTAGES)('partitions after %s', (kind) => {
   it.each([{}, { rebalanceDelay: 6_000 }, { count: 2 }, { count: 150 }])(

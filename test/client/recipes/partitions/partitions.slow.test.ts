@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { type Client, type Partition, type PartitionsOptions, put } from '../../../../client/index.js';
-import { sharesOf, sliceOf } from '../../../../client/recipes/sets/engine/shares.js';
-import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
-import { countCommands } from '../../fixture-internals.js';
+import { type Client, type Partition, type PartitionsOptions, put } from '../../../../client/index.ts';
+import { sharesOf, sliceOf } from '../../../../client/recipes/sets/engine/shares.ts';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.ts';
+import { countCommands } from '../../fixture-internals.ts';
 
 /** Workers that record what they own. */
 async function openWorkers(options: PartitionsOptions) {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Client, Job } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
-import { countCommands } from '../../fixture-internals.js';
+import type { Client, Job } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.ts';
+import { countCommands } from '../../fixture-internals.ts';
 
 const queueOf = (client: Client) => client.queue('jobs', { value: z.number() });
 const textQueueOf = (client: Client) => client.queue('jobs', { value: z.string() });

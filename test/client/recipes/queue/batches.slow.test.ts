@@ -1,10 +1,10 @@
 /** The limits of claiming ahead, and of the transactions that jobs share. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Client, Job } from '../../../../client/index.js';
-import { decodeJob, queueKeys } from '../../../../common/recipes/queue.js';
-import { never, startWithClients, waitFor } from '../../fixture.js';
-import { countCommands } from '../../fixture-internals.js';
+import type { Client, Job } from '../../../../client/index.ts';
+import { decodeJob, queueKeys } from '../../../../common/recipes/queue.ts';
+import { never, startWithClients, waitFor } from '../../fixture.ts';
+import { countCommands } from '../../fixture-internals.ts';
 
 const KEYS = queueKeys('jobs');
 const queueOf = (client: Client) => client.queue('jobs', { value: z.number() });

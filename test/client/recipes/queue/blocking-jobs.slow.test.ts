@@ -1,7 +1,7 @@
 /** Virtual time cannot pass inside a function, so this test uses the real clock. */
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../../client/index.js';
-import { startServer } from '../../../../server/index.js';
+import { connect } from '../../../../client/index.ts';
+import { startServer } from '../../../../server/index.ts';
 
 const JOBS = 3_000;
 

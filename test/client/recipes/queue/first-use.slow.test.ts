@@ -1,7 +1,7 @@
 /** The first use of a group or a limit while a member is down. A leader of 0.11.0 must then still raise the feature level. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { FEATURES } from '../../../../server/node/options.js';
-import { startCluster } from '../../fixture.js';
+import { FEATURES } from '../../../../server/node/options.ts';
+import { startCluster } from '../../fixture.ts';
 
 /** Starts three members with the floor of 0.11.0, so the cluster is at feature level 9. */
 function startAtLevel9() {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, type Job, type ProcessOptions, put } from '../../../../client/index.js';
-import { queueKeys } from '../../../../common/recipes/queue.js';
-import type { TestClusterOptions } from '../../../../testing/index.js';
-import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.js';
-import { changeAlarm, countCommands } from '../../fixture-internals.js';
+import { type Client, type Job, type ProcessOptions, put } from '../../../../client/index.ts';
+import { queueKeys } from '../../../../common/recipes/queue.ts';
+import type { TestClusterOptions } from '../../../../testing/index.ts';
+import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.ts';
+import { changeAlarm, countCommands } from '../../fixture-internals.ts';
 
 const PREFIX = queueKeys('jobs').prefix;
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Job } from '../../../../client/index.js';
-import { startWithClients } from '../../fixture.js';
-import { countCommands } from '../../fixture-internals.js';
+import type { Job } from '../../../../client/index.ts';
+import { startWithClients } from '../../fixture.ts';
+import { countCommands } from '../../fixture-internals.ts';
 
 const CLIENTS = 10;
 const CONSUMERS = 1_000;

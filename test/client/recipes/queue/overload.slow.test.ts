@@ -1,9 +1,9 @@
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { startWithClients, waitFor } from '../../fixture.js';
-import { advanceExactly, leaderOf } from '../../fixture-internals.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { startWithClients, waitFor } from '../../fixture.ts';
+import { advanceExactly, leaderOf } from '../../fixture-internals.ts';
 
 it.each([1, 2])(
   'unawaited adds keep the order of their groups while the member refuses with TOO_MANY_REQUESTS (seed %d)',

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, cmp, type Job, put } from '../../../../client/index.js';
-import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
-import { countCommands } from '../../fixture-internals.js';
+import { type Client, cmp, type Job, put } from '../../../../client/index.ts';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.ts';
+import { countCommands } from '../../fixture-internals.ts';
 
 const queueOf = (client: Client, maxDepth = 1_000) => client.queue('jobs', { value: z.number(), maxDepth });
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };

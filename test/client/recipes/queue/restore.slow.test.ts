@@ -1,15 +1,15 @@
 /** A queue whose consumer keeps running while the cluster returns to an earlier state. */
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import type { Client } from '../../../../client/index.js';
-import { successorId } from '../../../../common/cluster-lineage.js';
-import { restoreMember } from '../../../../server/backup/restore-member.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { LeasedKeys } from '../../../../server/state/lease/leased-keys.js';
-import { LAST_RESERVED } from '../../../../server/state/model/caller.js';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import type { Client } from '../../../../client/index.ts';
+import { successorId } from '../../../../common/cluster-lineage.ts';
+import { restoreMember } from '../../../../server/backup/restore-member.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { LeasedKeys } from '../../../../server/state/lease/leased-keys.ts';
+import { LAST_RESERVED } from '../../../../server/state/model/caller.ts';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.ts';
+import { SdkCluster } from '../../sdk-cluster.ts';
 
 const CLUSTER_ID = 0x1234_5678_9abc_def0n;
 /** Idle ticks cost most of the CPU time. */

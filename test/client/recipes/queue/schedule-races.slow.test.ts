@@ -1,10 +1,10 @@
 /** Transactions of a schedule that arrive after the schedule or its jobs have changed. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { Txn } from '../../../../client/api/txn.js';
-import type { Client, Job } from '../../../../client/index.js';
-import { QueueStore } from '../../../../client/recipes/queue/queue-store.js';
-import { startWithClients } from '../../fixture.js';
+import { Txn } from '../../../../client/api/txn.ts';
+import type { Client, Job } from '../../../../client/index.ts';
+import { QueueStore } from '../../../../client/recipes/queue/queue-store.ts';
+import { startWithClients } from '../../fixture.ts';
 
 const queueOf = (client: Client) => client.queue('reports', { value: z.string() });
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, type Job, type ProcessOptions, type Timing } from '../../../../client/index.js';
-import { queueKeys } from '../../../../common/recipes/queue.js';
-import type { TestClusterOptions } from '../../../../testing/index.js';
-import { startWithClients, waitFor } from '../../fixture.js';
-import { changeAlarm, connectCustom, countCommands } from '../../fixture-internals.js';
+import { type Client, type Job, type ProcessOptions, type Timing } from '../../../../client/index.ts';
+import { queueKeys } from '../../../../common/recipes/queue.ts';
+import type { TestClusterOptions } from '../../../../testing/index.ts';
+import { startWithClients, waitFor } from '../../fixture.ts';
+import { changeAlarm, connectCustom, countCommands } from '../../fixture-internals.ts';
 
 const KEYS = queueKeys('reports');
 const MINUTE = 60_000;

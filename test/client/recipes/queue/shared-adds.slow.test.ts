@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { channel } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { startWithClients } from '../../fixture.js';
+import { startWithClients } from '../../fixture.ts';
 
 describe('concurrent calls of add', () => {
   it.each([{}, { group: 'acme' }])('get their results although the client closes: %j', async (options) => {

@@ -1,8 +1,8 @@
 /** Runs CoreDNS on loopback until the current test ends. */
 import { writeFile } from 'node:fs/promises';
 import { expect, onTestFinished } from 'vitest';
-import { coredns } from '../../../harness/etcd.js';
-import { type RunningProcess, startProcess } from '../../../harness/process.js';
+import { coredns } from '../../../harness/etcd.ts';
+import { type RunningProcess, startProcess } from '../../../harness/process.ts';
 
 export async function runCoreDns(corefile: string, text: string): Promise<RunningProcess> {
   await writeFile(corefile, text);

@@ -4,10 +4,10 @@ import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../../../client/index.js';
-import { requirePeer, useMembers } from '../../../harness/etcd.js';
-import { freePort } from '../../../harness/ports.js';
-import { runCoreDns } from './coredns.js';
+import { connect } from '../../../../client/index.ts';
+import { requirePeer, useMembers } from '../../../harness/etcd.ts';
+import { freePort } from '../../../harness/ports.ts';
+import { runCoreDns } from './coredns.ts';
 
 const GUIDE = join(import.meta.dirname, '../../../../docs/guides/service-registry.md');
 const DOMAIN = 'api.example.org';

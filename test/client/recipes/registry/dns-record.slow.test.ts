@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { connect } from '../../../../client/index.js';
-import { startServer } from '../../../../server/index.js';
-import { startCluster } from '../../fixture.js';
-import { countCommands } from '../../fixture-internals.js';
+import { connect } from '../../../../client/index.ts';
+import { startServer } from '../../../../server/index.ts';
+import { startCluster } from '../../fixture.ts';
+import { countCommands } from '../../fixture-internals.ts';
 
 const KEY = '/skydns/org/api/a';
 const dns = { name: 'api.org' };

@@ -1,9 +1,9 @@
 /** Tests the resolver with grpc-js, gRPC servers on loopback, and an in-memory member. */
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, type Registration, registerResolver } from '../../../../client/index.js';
-import { type RunningServer, startServer } from '../../../../server/index.js';
-import { NameClient, startNameServer } from './name-service.js';
+import { type Client, connect, type Registration, registerResolver } from '../../../../client/index.ts';
+import { type RunningServer, startServer } from '../../../../server/index.ts';
+import { NameClient, startNameServer } from './name-service.ts';
 
 const retryPolicy = {
   maxAttempts: 2,

@@ -3,8 +3,8 @@
  * when it is registered. On SIGUSR2 it drains and prints `drained`. On SIGTERM it drains and exits.
  */
 import { promisify } from 'node:util';
-import { connect } from '@quorate/client';
-import { startNameServer } from './name-service.js';
+import { connect } from '../../../../client/index.ts';
+import { startNameServer } from './name-service.ts';
 
 /** Each call takes this long, so that calls are in progress when the instance stops. */
 const CALL_MS = 10;

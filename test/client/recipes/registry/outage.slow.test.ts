@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { servicePrefix } from '../../../../common/recipes/registry.js';
-import { registerResolver } from '../../../../client/index.js';
-import { NAMES, OUTAGES, startFleet } from '../fleet.js';
+import { servicePrefix } from '../../../../common/recipes/registry.ts';
+import { registerResolver } from '../../../../client/index.ts';
+import { NAMES, OUTAGES, startFleet } from '../fleet.ts';
 
 describe('a caller that returns from an outage before the instances', () => {
   it.each(OUTAGES)('keeps all of them after %s', async (kind) => {

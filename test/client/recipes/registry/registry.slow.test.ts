@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../../../client/index.js';
-import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
-import { changeAlarm, countCommands } from '../../fixture-internals.js';
+import type { Client } from '../../../../client/index.ts';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.ts';
+import { changeAlarm, countCommands } from '../../fixture-internals.ts';
 
 async function listed(client: Client): Promise<string> {
   const { ready, unavailable } = await client.registry('api').instances();

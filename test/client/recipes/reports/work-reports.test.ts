@@ -1,20 +1,20 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { AdminRpc } from '../../../../client/admin/rpc.js';
-import type { ClientState } from '../../../../client/calls/caller.js';
+import type { AdminRpc } from '../../../../client/admin/rpc.ts';
+import type { ClientState } from '../../../../client/calls/caller.ts';
 import {
   BACKLOG_INTERVAL_MS,
   EARLY_REQUESTS_MAX,
   REPORT_INTERVAL_MS,
-} from '../../../../client/recipes/reports/report-sender.js';
+} from '../../../../client/recipes/reports/report-sender.ts';
 import {
   type CallbackReport,
   hasFakeTimers,
   UNSENT_MAX,
   WorkReports,
-} from '../../../../client/recipes/reports/work-reports.js';
-import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
-import { ReportRequest } from '../../../../proto/gen/quorate/v1/report.js';
-import { TestClock } from '../../../../server/testing/test-clock.js';
+} from '../../../../client/recipes/reports/work-reports.ts';
+import { OUTCOMES_MAX } from '../../../../common/work-outcomes.ts';
+import { ReportRequest } from '../../../../proto/gen/quorate/v1/report.ts';
+import { TestClock } from '../../../../server/testing/test-clock.ts';
 
 const FAILED = { kind: 'partition-failed', name: 'partitions/p', token: 2 ** 50 } as const;
 

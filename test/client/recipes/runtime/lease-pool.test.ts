@@ -1,11 +1,11 @@
 /** Tests the pool of leases that a client's grants share, on a manual clock. */
 import { describe, expect, it } from 'vitest';
-import type { Lease, Leases } from '../../../../client/api/lease.js';
-import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
-import { QuorateError } from '../../../../client/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import type { Lease, Leases } from '../../../../client/api/lease.ts';
+import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.ts';
+import { QuorateError } from '../../../../client/index.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
 
 class Setup {
   readonly clock = new VirtualClock();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { revision } from '../../../../client/core/ids.js';
-import { RangeMirror } from '../../../../client/recipes/runtime/range-mirror.js';
+import { revision } from '../../../../client/core/ids.ts';
+import { RangeMirror } from '../../../../client/recipes/runtime/range-mirror.ts';
 
 describe('RangeMirror.isCurrent (whether a local copy of a key range is up to date)', () => {
   it('is false until the watch reaches the revision passed to expectWrite()', () => {

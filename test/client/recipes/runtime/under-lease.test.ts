@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import type { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
-import { underLease, underSharedLease } from '../../../../client/recipes/runtime/under-lease.js';
-import { isQuorateError, QuorateError } from '../../../../client/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { VirtualClock } from '../../../server/node/virtual-clock.js';
+import type { LeasePool } from '../../../../client/recipes/runtime/lease-pool.ts';
+import { underLease, underSharedLease } from '../../../../client/recipes/runtime/under-lease.ts';
+import { isQuorateError, QuorateError } from '../../../../client/index.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { VirtualClock } from '../../../server/node/virtual-clock.ts';
 
 it("underLease (aborts a call on lease loss) reuses the lease's AbortSignal if the call has none", async () => {
   const { signal } = new AbortController();

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import { PauseMonitor } from '../../../../client/recipes/supervision/pause-monitor.js';
-import { TestClock } from '../../../../server/index.js';
+import { PauseMonitor } from '../../../../client/recipes/supervision/pause-monitor.ts';
+import { TestClock } from '../../../../server/index.ts';
 
 describe('PauseMonitor', () => {
   it('shares one timer, and stops it when its callbacks have ended', async () => {

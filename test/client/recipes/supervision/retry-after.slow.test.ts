@@ -1,8 +1,8 @@
 /** `RetryAfterError` in jobs, cron runs, terms and batches. `work-sets/retry-after.slow.test.ts` has items and partitions. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, type CronOptions, type Job, RetryAfterError } from '../../../../client/index.js';
-import { aborted, errorOf, startWithClients } from '../../fixture.js';
+import { type Client, type CronOptions, type Job, RetryAfterError } from '../../../../client/index.ts';
+import { aborted, errorOf, startWithClients } from '../../fixture.ts';
 
 const cause = new Error('rate limited');
 const queueOf = (client: Client) => client.queue('mail', { value: z.string() });

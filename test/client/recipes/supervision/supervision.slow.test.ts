@@ -1,12 +1,12 @@
 /** The rules of contributing/recipe-contract.md for a callback that returns or throws. */
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { type Client, type FeedBatch, isLockLost, type Term } from '../../../../client/index.js';
-import { aborted, never, startWithClients } from '../../fixture.js';
-import { dataRows } from '../contract/data-rows.js';
-import { lockRows } from '../contract/lock-rows.js';
-import { noop, numberSchema, type Owner } from '../contract/row.js';
-import { workerRows } from '../contract/worker-rows.js';
+import { type Client, type FeedBatch, isLockLost, type Term } from '../../../../client/index.ts';
+import { aborted, never, startWithClients } from '../../fixture.ts';
+import { dataRows } from '../contract/data-rows.ts';
+import { lockRows } from '../contract/lock-rows.ts';
+import { noop, numberSchema, type Owner } from '../contract/row.ts';
+import { workerRows } from '../contract/worker-rows.ts';
 
 const ROWS = { ...lockRows, ...workerRows, ...dataRows };
 const queueOf = (client: Client) => client.queue('x', { value: numberSchema });

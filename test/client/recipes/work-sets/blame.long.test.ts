@@ -1,9 +1,9 @@
 /** The promises of `table.ts` hold for other numbers of items and workers, other timeouts, and slower faults. */
 import { describe, expect, it } from 'vitest';
-import { isLive } from '../../../../client/index.js';
-import { HUNG_ITEMS_MAX } from '../../../../client/recipes/sets/engine/hung-callbacks.js';
-import { isNightly } from '../../../harness/seed.js';
-import { FAULTS, startFleet } from './fleet.js';
+import { isLive } from '../../../../client/index.ts';
+import { HUNG_ITEMS_MAX } from '../../../../client/recipes/sets/engine/hung-callbacks.ts';
+import { isNightly } from '../../../harness/seed.ts';
+import { FAULTS, startFleet } from './fleet.ts';
 import {
   checkBrokenItem,
   checkBrokenWorkers,
@@ -12,7 +12,7 @@ import {
   MINUTE,
   type Shape,
   storedFailuresMin,
-} from './table.js';
+} from './table.ts';
 
 const upToAMinute = (index: number): number => (index * 7_919) % MINUTE;
 const SHAPES: Record<string, Partial<Shape>> = {

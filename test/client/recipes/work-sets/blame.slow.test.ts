@@ -1,9 +1,9 @@
 /** A work set blames the item or the worker, whichever is broken. `blame.long.test.ts` has further faults and fleets. */
 import { describe, expect, it } from 'vitest';
-import { isNightly } from '../../../harness/seed.js';
-import { countCommands } from '../../fixture-internals.js';
-import { startFleet } from './fleet.js';
-import { checkBrokenItem, checkBrokenWorkers, checkDatabaseOutage, checkDeploy, MINUTE } from './table.js';
+import { isNightly } from '../../../harness/seed.ts';
+import { countCommands } from '../../fixture-internals.ts';
+import { startFleet } from './fleet.ts';
+import { checkBrokenItem, checkBrokenWorkers, checkDatabaseOutage, checkDeploy, MINUTE } from './table.ts';
 
 const SEEDS = isNightly ? [1, 2, 3, 4, 5] : [1];
 

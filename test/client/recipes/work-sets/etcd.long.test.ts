@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { connect, put, reportProgress, type WorkItem, workSet } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { requirePeer, useMembers } from '../../../harness/etcd.js';
-import { FaultProxy } from '../../../harness/fault-proxy.js';
-import { never } from '../../fixture.js';
+import { connect, put, reportProgress, type WorkItem, workSet } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { requirePeer, useMembers } from '../../../harness/etcd.ts';
+import { FaultProxy } from '../../../harness/fault-proxy.ts';
+import { never } from '../../fixture.ts';
 
 const SETTINGS = { prefix: 'tenants/', value: z.enum(['works', 'changed', 'throws', 'hangs']) };
 type Item = WorkItem<z.infer<typeof SETTINGS.value>>;

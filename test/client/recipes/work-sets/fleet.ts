@@ -7,10 +7,10 @@ import {
   reportProgress,
   workSet,
   type WorkSetOptions,
-} from '../../../../client/index.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { aborted, never, startCluster } from '../../fixture.js';
-import { connectSettings } from '../../fixture-internals.js';
+} from '../../../../client/index.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { aborted, never, startCluster } from '../../fixture.ts';
+import { connectSettings } from '../../fixture-internals.ts';
 
 /** `hang` obeys the item's signal, and `block` ignores it. */
 export type Fault = 'throw' | 'hang' | 'block';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { SortedList } from '../../../../client/lib/sorted-list.js';
-import { OldestKeys } from '../../../../client/recipes/sets/oldest-keys.js';
-import type { KeyValue } from '../../../../client/wire/key-value.js';
+import { SortedList } from '../../../../client/lib/sorted-list.ts';
+import { OldestKeys } from '../../../../client/recipes/sets/oldest-keys.ts';
+import type { KeyValue } from '../../../../client/wire/key-value.ts';
 
 const LIMITS = { maxKeys: 5, maxBytes: 20 };
 

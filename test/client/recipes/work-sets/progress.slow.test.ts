@@ -1,12 +1,12 @@
 /** The workers of a set come to rest, with an owner for every item, after their views or their abilities have differed. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { Balancer } from '../../../../client/recipes/sets/engine/balancer.js';
-import { SetBoard } from '../../../../client/recipes/sets/engine/set-board.js';
-import { SetWriter } from '../../../../client/recipes/sets/engine/set-writer.js';
-import { changeAlarm, countCommands } from '../../fixture-internals.js';
-import { startFleet } from './fleet.js';
-import { MINUTE } from './table.js';
+import { Balancer } from '../../../../client/recipes/sets/engine/balancer.ts';
+import { SetBoard } from '../../../../client/recipes/sets/engine/set-board.ts';
+import { SetWriter } from '../../../../client/recipes/sets/engine/set-writer.ts';
+import { changeAlarm, countCommands } from '../../fixture-internals.ts';
+import { startFleet } from './fleet.ts';
+import { MINUTE } from './table.ts';
 
 const indexOf = (key: string): number => Number(key.slice(1));
 

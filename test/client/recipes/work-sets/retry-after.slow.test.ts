@@ -1,12 +1,12 @@
 /** Items and partitions that throw a `RetryAfterError`, or fail for a long time. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Assignment, type Client, QuorateError, RetryAfterError, workSet } from '../../../../client/index.js';
-import { releaseOwner } from '../../../../ctl/inspect/sets.js';
-import type { Scope } from '../../../../ctl/inspect/recipes.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { aborted, startCluster } from '../../fixture.js';
-import { changeAlarm } from '../../fixture-internals.js';
+import { type Assignment, type Client, QuorateError, RetryAfterError, workSet } from '../../../../client/index.ts';
+import { releaseOwner } from '../../../../ctl/inspect/sets.ts';
+import type { Scope } from '../../../../ctl/inspect/recipes.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { aborted, startCluster } from '../../fixture.ts';
+import { changeAlarm } from '../../fixture-internals.ts';
 
 const MINUTE = 60_000;
 const OWN = 'work-sets/connectors/';

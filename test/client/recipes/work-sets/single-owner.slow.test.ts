@@ -1,8 +1,8 @@
 /** A worker that gives an item up, or restarts it, never shares that item with its next owner. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type WorkItem, workSet } from '../../../../client/index.js';
-import { startCluster, waitFor } from '../../fixture.js';
+import { type WorkItem, workSet } from '../../../../client/index.ts';
+import { startCluster, waitFor } from '../../fixture.ts';
 
 interface Run {
   readonly worker: string;

@@ -1,11 +1,11 @@
 /** A callback that ignores the stop of its worker holds up only its own item. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { workSet } from '../../../../client/index.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { never, startCluster } from '../../fixture.js';
-import { countCommands } from '../../fixture-internals.js';
-import { startFleet } from './fleet.js';
+import { workSet } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { never, startCluster } from '../../fixture.ts';
+import { countCommands } from '../../fixture-internals.ts';
+import { startFleet } from './fleet.ts';
 
 /** The worker `a` has 40 items, of which one has just begun to hang. */
 async function startWithHungItem(options = {}) {

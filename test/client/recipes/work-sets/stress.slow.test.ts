@@ -1,8 +1,8 @@
 /** Slow workers, too many keys and large sets must not harm the healthy items. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { SetBoard } from '../../../../client/recipes/sets/engine/set-board.js';
-import { SetWriter } from '../../../../client/recipes/sets/engine/set-writer.js';
-import { startFleet } from './fleet.js';
+import { SetBoard } from '../../../../client/recipes/sets/engine/set-board.ts';
+import { SetWriter } from '../../../../client/recipes/sets/engine/set-writer.ts';
+import { startFleet } from './fleet.ts';
 
 type Fleet = Awaited<ReturnType<typeof startFleet>>;
 

@@ -1,7 +1,7 @@
 /** The promises of a set about broken items, workers and databases, for a fleet of any shape. */
 import { expect } from 'vitest';
-import { isLive } from '../../../../client/index.js';
-import { type Fault, type FleetOptions, PROGRESS_TIMEOUT, startFleet } from './fleet.js';
+import { isLive } from '../../../../client/index.ts';
+import { type Fault, type FleetOptions, PROGRESS_TIMEOUT, startFleet } from './fleet.ts';
 
 export const MINUTE = 60_000;
 

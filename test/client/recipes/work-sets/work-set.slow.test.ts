@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { put, whenHeld, type WorkItem, workSet } from '../../../../client/index.js';
-import { assertClaim } from '../../../../client/integrations/fence/claim.js';
-import { aborted, errorOf, never, startWithClients } from '../../fixture.js';
-import { changeAlarm, countCommands } from '../../fixture-internals.js';
-import { startFleet } from './fleet.js';
+import { put, whenHeld, type WorkItem, workSet } from '../../../../client/index.ts';
+import { assertClaim } from '../../../../client/integrations/fence/claim.ts';
+import { aborted, errorOf, never, startWithClients } from '../../fixture.ts';
+import { changeAlarm, countCommands } from '../../fixture-internals.ts';
+import { startFleet } from './fleet.ts';
 
 const SETTINGS = { prefix: 'tenants/', value: z.number() };
 

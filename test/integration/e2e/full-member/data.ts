@@ -7,11 +7,17 @@ import {
   AuthRoleGrantPermissionRequest,
   AuthUserAddRequest,
   AuthUserGrantRoleRequest,
-} from '@quorate/proto/etcd/auth.js';
-import { type MessageFns, PutRequest, RangeRequest, RangeStreamResponse, TxnRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseGrantRequest } from '@quorate/proto/etcd/lease.js';
-import { GrantAcquireRequest, GrantMode } from '@quorate/proto/quorate/v1/coordination.js';
-import { grpcCall, type Verdict, type Wire, type WireCall } from './wire.js';
+} from '../../../../proto/gen/etcd/auth.ts';
+import {
+  type MessageFns,
+  PutRequest,
+  RangeRequest,
+  RangeStreamResponse,
+  TxnRequest,
+} from '../../../../proto/gen/etcd/kv.ts';
+import { LeaseGrantRequest } from '../../../../proto/gen/etcd/lease.ts';
+import { GrantAcquireRequest, GrantMode } from '../../../../proto/gen/quorate/v1/coordination.ts';
+import { grpcCall, type Verdict, type Wire, type WireCall } from './wire.ts';
 
 export interface Shape {
   readonly name: string;
@@ -69,8 +75,11 @@ export class Data {
   keys = 0;
   locks = 0;
   #writes = 0;
+  readonly shape: Shape;
 
-  constructor(readonly shape: Shape) {}
+  constructor(shape: Shape) {
+    this.shape = shape;
+  }
 
   /** Creates the leases and a role with many permissions. */
   async prepare(wire: Wire): Promise<void> {

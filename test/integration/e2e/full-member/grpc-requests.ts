@@ -1,20 +1,20 @@
 /** Generates a valid request for every RPC. A request that would reconfigure the cluster names nothing that exists. */
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
-import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
-import { CoordinationDefinition, GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { type Method, pathOf, type Service } from '../../auth/call-rules.js';
-import { ALL_KEYS, encoded, LEASES, lockOf, type PartialOf, ROLE, ROOT } from './data.js';
-import * as kv from './kv-requests.js';
-import type { Draw } from './kv-requests.js';
-import { grpcCall, type WireCall } from './wire.js';
+import { AuthDefinition } from '../../../../proto/gen/etcd/auth.ts';
+import { ClusterDefinition } from '../../../../proto/gen/etcd/cluster.ts';
+import { ElectionDefinition } from '../../../../proto/gen/etcd/election.ts';
+import { KVDefinition } from '../../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../../proto/gen/etcd/lock.ts';
+import { MaintenanceDefinition } from '../../../../proto/gen/etcd/maintenance.ts';
+import { WatchDefinition } from '../../../../proto/gen/etcd/watch.ts';
+import { CoordinationDefinition, GrantAcquireRequest } from '../../../../proto/gen/quorate/v1/coordination.ts';
+import { DiagnosisDefinition } from '../../../../proto/gen/quorate/v1/diagnosis.ts';
+import { KeyspaceDefinition } from '../../../../proto/gen/quorate/v1/keyspace.ts';
+import { type Method, pathOf, type Service } from '../../auth/call-rules.ts';
+import { ALL_KEYS, encoded, LEASES, lockOf, type PartialOf, ROLE, ROOT } from './data.ts';
+import * as kv from './kv-requests.ts';
+import type { Draw } from './kv-requests.ts';
+import { grpcCall, type WireCall } from './wire.ts';
 
 export type Generator = readonly [name: string, (draw: Draw) => WireCall];
 

@@ -1,8 +1,8 @@
 /** Generates requests for the JSON gateway, the REST API, the console and the probes. */
-import { type Generator, revoked, STAY } from './grpc-requests.js';
-import { ALL_KEYS, ROOT } from './data.js';
-import type { Draw } from './kv-requests.js';
-import { httpCall } from './wire.js';
+import { type Generator, revoked, STAY } from './grpc-requests.ts';
+import { ALL_KEYS, ROOT } from './data.ts';
+import type { Draw } from './kv-requests.ts';
+import { httpCall } from './wire.ts';
 
 const ALL = { key: ALL_KEYS.key.toString('base64'), range_end: ALL_KEYS.rangeEnd.toString('base64') };
 const VIEWS =

@@ -1,19 +1,27 @@
 /** Generates the KV requests that need the most memory. */
-import { DeleteRangeRequest, PutRequest, RangeRequest, type RequestOp, TxnRequest } from '@quorate/proto/etcd/kv.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { pick } from '../../../../testing/virtual/draws.js';
-import { ALL_KEYS, type Data, keyOf, LEASES } from './data.js';
+import {
+  DeleteRangeRequest,
+  PutRequest,
+  RangeRequest,
+  type RequestOp,
+  TxnRequest,
+} from '../../../../proto/gen/etcd/kv.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { pick } from '../../../../testing/virtual/draws.ts';
+import { ALL_KEYS, type Data, keyOf, LEASES } from './data.ts';
 
 export class Draw {
   /** The member's revision when the wave of requests began. */
   revision = 1;
   /** Whether requests may delete much of the data. */
   isDestructive = false;
+  readonly random: Random;
+  readonly data: Data;
 
-  constructor(
-    readonly random: Random,
-    readonly data: Data,
-  ) {}
+  constructor(random: Random, data: Data) {
+    this.random = random;
+    this.data = data;
+  }
 
   pick<T>(...items: readonly T[]): T {
     return pick(this.random, items);

@@ -1,13 +1,13 @@
 /** Generates session streams, as the SDK opens them, that send many requests of one kind in one batch. */
-import { GrantProclaimRequest, GrantReleaseRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { Request } from '@quorate/proto/quorate/v1/session.js';
-import { isWrite } from '../../auth/session-requests.js';
-import { type Asked, openFrame, request, requestsFrame } from '../../../server/rpc/session-client.js';
-import { lockOf } from './data.js';
-import { acquire, type Generator, revoked } from './grpc-requests.js';
-import * as kv from './kv-requests.js';
-import type { Draw } from './kv-requests.js';
-import { grpcCall, type WireCall } from './wire.js';
+import { GrantProclaimRequest, GrantReleaseRequest } from '../../../../proto/gen/quorate/v1/coordination.ts';
+import { Request } from '../../../../proto/gen/quorate/v1/session.ts';
+import { isWrite } from '../../auth/session-requests.ts';
+import { type Asked, openFrame, request, requestsFrame } from '../../../server/rpc/session-client.ts';
+import { lockOf } from './data.ts';
+import { acquire, type Generator, revoked } from './grpc-requests.ts';
+import * as kv from './kv-requests.ts';
+import type { Draw } from './kv-requests.ts';
+import { grpcCall, type WireCall } from './wire.ts';
 
 export const SESSION = '/quorate.v1.Session/Exchange';
 const FRAME_BYTES_MAX = 1_900_000;

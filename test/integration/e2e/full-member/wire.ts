@@ -47,12 +47,11 @@ export class Wire {
   readonly #endpoint: string;
   readonly #sessions: (ClientHttp2Session | undefined)[] = [];
   #calls = 0;
+  credentials: OutgoingHttpHeaders;
 
   /** `credentials` are the headers that authenticate every call. */
-  constructor(
-    endpoint: string,
-    public credentials: OutgoingHttpHeaders = {},
-  ) {
+  constructor(endpoint: string, credentials: OutgoingHttpHeaders = {}) {
+    this.credentials = credentials;
     this.#endpoint = endpoint;
   }
 

@@ -1,20 +1,20 @@
 /** Tests authentication on a cluster: permissions on every member, and how long a login stays valid. */
 import { afterEach, describe, expect, it } from 'vitest';
-import type { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { Credentials } from '../../../../server/member/auth/auth-member.js';
-import { ConsoleLogins } from '../../../../server/member/auth/console-logins.js';
-import { TokenSharing } from '../../../../server/member/auth/token-sharing.js';
-import { Tokens } from '../../../../server/member/auth/tokens.js';
-import { LargeResponses } from '../../../../server/rpc/watch/large-responses.js';
-import { nodeSecrets } from '../../../../server/secrets/node-secrets.js';
-import { type Caller, NOBODY } from '../../../../server/state/model/caller.js';
-import type { AuthChange } from '../../../../server/state/model/command.js';
-import { keyQuery } from '../../../../server/state/key-query.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
-import { put, txn } from '../../node/requests.js';
-import { acquire } from '../../state/grant-commands.js';
-import { StallingClient } from '../watch/small-heap.js';
+import type { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { Credentials } from '../../../../server/member/auth/auth-member.ts';
+import { ConsoleLogins } from '../../../../server/member/auth/console-logins.ts';
+import { TokenSharing } from '../../../../server/member/auth/token-sharing.ts';
+import { Tokens } from '../../../../server/member/auth/tokens.ts';
+import { LargeResponses } from '../../../../server/rpc/watch/large-responses.ts';
+import { nodeSecrets } from '../../../../server/secrets/node-secrets.ts';
+import { type Caller, NOBODY } from '../../../../server/state/model/caller.ts';
+import type { AuthChange } from '../../../../server/state/model/command.ts';
+import { keyQuery } from '../../../../server/state/key-query.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
+import { put, txn } from '../../node/requests.ts';
+import { acquire } from '../../state/grant-commands.ts';
+import { StallingClient } from '../watch/small-heap.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

@@ -1,11 +1,11 @@
 /** Tests how members with an initial root password enable authentication, on a virtual clock. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { InitialRoot } from '../../../../server/member/auth/initial-root.js';
-import { AS_MEMBER } from '../../../../server/member/member.js';
-import { nodeSecrets } from '../../../../server/secrets/node-secrets.js';
-import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
-import { put } from '../../node/requests.js';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { InitialRoot } from '../../../../server/member/auth/initial-root.ts';
+import { AS_MEMBER } from '../../../../server/member/member.ts';
+import { nodeSecrets } from '../../../../server/secrets/node-secrets.ts';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
+import { put } from '../../node/requests.ts';
 
 let cluster: NodeCluster;
 let warnings: string[];

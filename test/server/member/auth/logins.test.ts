@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import type { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { Logins } from '../../../../server/member/auth/logins.js';
-import type { UserRecord } from '../../../../server/state/model/auth-records.js';
-import { plainSecrets } from '../../../../testing/virtual/plain-secrets.js';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import type { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { Logins } from '../../../../server/member/auth/logins.ts';
+import type { UserRecord } from '../../../../server/state/model/auth-records.ts';
+import { plainSecrets } from '../../../../testing/virtual/plain-secrets.ts';
 
 const lines: unknown[] = [];
 let now: number;

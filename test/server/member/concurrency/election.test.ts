@@ -1,9 +1,9 @@
 /** Tests etcd's election service on a cluster. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { Election, type Leadership } from '../../../../server/member/concurrency/election.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { Election, type Leadership } from '../../../../server/member/concurrency/election.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

@@ -1,10 +1,10 @@
 /** Tests etcd's lock recipe on a cluster: one holder at a time, FIFO order, and no waiters with dead keys. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { Member } from '../../../../server/member/member.js';
-import { type Ownership, KeyQueue } from '../../../../server/member/concurrency/key-queue.js';
-import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
-import { get, put } from '../../node/requests.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { Member } from '../../../../server/member/member.ts';
+import { type Ownership, KeyQueue } from '../../../../server/member/concurrency/key-queue.ts';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
+import { get, put } from '../../node/requests.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

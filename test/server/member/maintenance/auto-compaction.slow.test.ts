@@ -1,15 +1,15 @@
 import { Client, credentials } from '@grpc/grpc-js';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { AuthDefinition } from '../../../../proto/gen/etcd/auth.ts';
 import { expect, it } from 'vitest';
-import { connect } from '../../../../client/index.js';
-import { createConfig, startServer } from '../../../../server/index.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { AutoCompaction, type Retention } from '../../../../server/member/maintenance/auto-compaction.js';
-import { type RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
-import { callOn } from '../../rpc/call-on.js';
-import { ANY_PORTS } from '../../../harness/ports.js';
+import { connect } from '../../../../client/index.ts';
+import { createConfig, startServer } from '../../../../server/index.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { AutoCompaction, type Retention } from '../../../../server/member/maintenance/auto-compaction.ts';
+import { type RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
+import { callOn } from '../../rpc/call-on.ts';
+import { ANY_PORTS } from '../../../harness/ports.ts';
 
 const MINUTE = 60_000;
 

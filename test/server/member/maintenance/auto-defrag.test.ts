@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { AutoDefrag } from '../../../../server/member/maintenance/auto-defrag.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { AutoDefrag } from '../../../../server/member/maintenance/auto-defrag.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
 
 const MIB = 1024 * 1024;
 

@@ -1,11 +1,11 @@
 /** Members compact the oldest history before it would raise the NOSPACE alarm. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { HeapAccount } from '../../../../server/lib/heap-account.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { RESOURCES } from '../../../../server/member/maintenance/space.js';
-import { SpaceAlarm, type SpaceAlarmDeps } from '../../../../server/member/maintenance/space-alarm.js';
-import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
-import { del, put } from '../../node/requests.js';
+import { HeapAccount } from '../../../../server/lib/heap-account.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { RESOURCES } from '../../../../server/member/maintenance/space.ts';
+import { SpaceAlarm, type SpaceAlarmDeps } from '../../../../server/member/maintenance/space-alarm.ts';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
+import { del, put } from '../../node/requests.ts';
 
 const QUOTA = 100_000;
 const VALUE = 'x'.repeat(200);

@@ -2,10 +2,10 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { type RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.js';
-import { RevisionTimesFile } from '../../../../server/storage/data-dir/revision-times-file.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { type RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.ts';
+import { RevisionTimesFile } from '../../../../server/storage/data-dir/revision-times-file.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
 
 const HOUR = 3_600_000;
 

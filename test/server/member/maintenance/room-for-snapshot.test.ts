@@ -1,13 +1,13 @@
 /** History leaves room for a snapshot, which a returning member stores beside its old data. The disk is the chart's. */
 import { expect, it } from 'vitest';
-import { DiskSpace } from '../../../../server/bootstrap/wait-for-disk.js';
-import { silentLogger as logger } from '../../../../server/lib/logger.js';
-import { PressureCompaction } from '../../../../server/member/maintenance/pressure-compaction.js';
-import { Space } from '../../../../server/member/maintenance/space.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
-import { put } from '../../state/commands.js';
+import { DiskSpace } from '../../../../server/bootstrap/wait-for-disk.ts';
+import { silentLogger as logger } from '../../../../server/lib/logger.ts';
+import { PressureCompaction } from '../../../../server/member/maintenance/pressure-compaction.ts';
+import { Space } from '../../../../server/member/maintenance/space.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
+import { put } from '../../state/commands.ts';
 
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;

@@ -1,15 +1,15 @@
 /** Tests clusters that run out of space and recover automatically. */
 import { afterEach, expect, it } from 'vitest';
-import { connect } from '../../../../client/index.js';
-import { createConfig, startServer } from '../../../../server/index.js';
-import { HeapAccount } from '../../../../server/lib/heap-account.js';
-import type { Logger } from '../../../../server/lib/logger.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { type ClusterOptions, NodeCluster, type RunningMember } from '../../node/node-cluster.js';
-import { compact, del, get, getAll, put } from '../../node/requests.js';
-import { ANY_PORTS } from '../../../harness/ports.js';
+import { connect } from '../../../../client/index.ts';
+import { createConfig, startServer } from '../../../../server/index.ts';
+import { HeapAccount } from '../../../../server/lib/heap-account.ts';
+import type { Logger } from '../../../../server/lib/logger.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
+import { compact, del, get, getAll, put } from '../../node/requests.ts';
+import { ANY_PORTS } from '../../../harness/ports.ts';
 
 const QUOTA = 10_000;
 const SECOND = 1_000;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { HeapAccount } from '../../../../server/lib/heap-account.js';
-import { Space } from '../../../../server/member/maintenance/space.js';
-import { NO_SIZE } from '../../../../server/state/mvcc/store-size.js';
+import { HeapAccount } from '../../../../server/lib/heap-account.ts';
+import { Space } from '../../../../server/member/maintenance/space.ts';
+import { NO_SIZE } from '../../../../server/state/mvcc/store-size.ts';
 
 const MIB = 1024 * 1024;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { compact, del, put } from '../../node/requests.js';
-import { SmallHeap, StallingClient, VALUE_BYTES } from './small-heap.js';
+import { compact, del, put } from '../../node/requests.ts';
+import { SmallHeap, StallingClient, VALUE_BYTES } from './small-heap.ts';
 
 /** Deletes `data/`, writes `data/later` `puts` times and compacts all history, before the feeder can read any of it. */
 async function deleteAndCompact({ member: { kv, node }, cluster }: SmallHeap, puts: number): Promise<void> {

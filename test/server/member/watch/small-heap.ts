@@ -1,18 +1,18 @@
 /** A member on a virtual clock whose watches have the budget of a small heap, with gRPC streams that can stall. */
-import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
-import { HeapAccount } from '../../../../server/lib/heap-account.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import type { WatchSource } from '../../../../server/member/member.js';
-import { WatchFeeder } from '../../../../server/member/watch/watch-feeder.js';
-import type { MessageStream } from '../../../../server/rpc/call/message-stream.js';
-import type { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
-import { LargeResponses } from '../../../../server/rpc/watch/large-responses.js';
-import { WatchCall } from '../../../../server/rpc/watch/watch-call.js';
-import { WatchEncoder } from '../../../../server/rpc/watch/watch-response.js';
-import { NOBODY } from '../../../../server/state/model/caller.js';
-import type { WatchLimits } from '../../../../server/watch/watch-limits.js';
-import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
-import { del, put } from '../../node/requests.js';
+import { WatchCreateRequest, WatchRequest, WatchResponse } from '../../../../proto/gen/etcd/watch.ts';
+import { HeapAccount } from '../../../../server/lib/heap-account.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import type { WatchSource } from '../../../../server/member/member.ts';
+import { WatchFeeder } from '../../../../server/member/watch/watch-feeder.ts';
+import type { MessageStream } from '../../../../server/rpc/call/message-stream.ts';
+import type { MessageBundle } from '../../../../server/rpc/framing/message-bundle.ts';
+import { LargeResponses } from '../../../../server/rpc/watch/large-responses.ts';
+import { WatchCall } from '../../../../server/rpc/watch/watch-call.ts';
+import { WatchEncoder } from '../../../../server/rpc/watch/watch-response.ts';
+import { NOBODY } from '../../../../server/state/model/caller.ts';
+import type { WatchLimits } from '../../../../server/watch/watch-limits.ts';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
+import { del, put } from '../../node/requests.ts';
 
 export const HEAP_BYTES = 8 * 1024 * 1024;
 export const VALUE_BYTES = 10_000;
@@ -24,12 +24,12 @@ export class SmallHeap {
   readonly source: WatchSource;
   /** The number of previous values that each disk read has loaded. */
   readonly loaded: number[] = [];
+  readonly cluster: NodeCluster;
+  readonly member: RunningMember;
 
-  private constructor(
-    readonly cluster: NodeCluster,
-    readonly member: RunningMember,
-    limits: Partial<WatchLimits>,
-  ) {
+  private constructor(cluster: NodeCluster, member: RunningMember, limits: Partial<WatchLimits>) {
+    this.cluster = cluster;
+    this.member = member;
     const { node, store, process, kv } = member;
     this.large = new LargeResponses(process);
     this.feeder = new WatchFeeder(node, store, process, {

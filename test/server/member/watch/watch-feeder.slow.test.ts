@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { Event } from '../../../../server/state/model/result.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { checkWatches } from '../../../verification/checkers/watch-checker.js';
-import { spec } from '../../watch/hub-kit.js';
-import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
-import { compact, del, put, txn } from '../../node/requests.js';
-import { Watching } from '../../node/watching.js';
+import type { Event } from '../../../../server/state/model/result.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { checkWatches } from '../../../verification/checkers/watch-checker.ts';
+import { spec } from '../../watch/hub-kit.ts';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
+import { compact, del, put, txn } from '../../node/requests.ts';
+import { Watching } from '../../node/watching.ts';
 
 const everything = (startRevision = 0) => spec('\0', { rangeEnd: '\0', startRevision, prevKv: true });
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { compact } from '../../node/requests.js';
-import { HEAP_BYTES, SmallHeap, StallingClient, VALUE_BYTES } from './small-heap.js';
+import { compact } from '../../node/requests.ts';
+import { HEAP_BYTES, SmallHeap, StallingClient, VALUE_BYTES } from './small-heap.ts';
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0);
 

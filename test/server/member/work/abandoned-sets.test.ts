@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { itemId } from '../../../../common/platform/item-id.js';
-import { ABANDONED_SETS_MAX, AbandonedSets } from '../../../../server/member/work/abandoned-sets.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import type { Event } from '../../../../server/state/model/result.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { expire, grant, put, revoke } from '../../state/commands.js';
+import { itemId } from '../../../../common/platform/item-id.ts';
+import { ABANDONED_SETS_MAX, AbandonedSets } from '../../../../server/member/work/abandoned-sets.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { expire, grant, put, revoke } from '../../state/commands.ts';
 
 function start() {
   const machine = StateMachine.create({ members: [] });

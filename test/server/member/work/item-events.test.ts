@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { ClusterEvents, ITEM_EVENTS_MAX } from '../../../../server/member/diagnosis/cluster-events.js';
-import { recipeObject } from '../../../../server/member/recipe-index.js';
-import { type FailingItems, ITEM_EVENTS_PER_MINUTE, ItemEvents } from '../../../../server/member/work/item-events.js';
-import type { StuckWork } from '../../../../server/member/work/work-state.js';
-import { TestClock } from '../../../../server/testing/test-clock.js';
+import { ClusterEvents, ITEM_EVENTS_MAX } from '../../../../server/member/diagnosis/cluster-events.ts';
+import { recipeObject } from '../../../../server/member/recipe-index.ts';
+import { type FailingItems, ITEM_EVENTS_PER_MINUTE, ItemEvents } from '../../../../server/member/work/item-events.ts';
+import type { StuckWork } from '../../../../server/member/work/work-state.ts';
+import { TestClock } from '../../../../server/testing/test-clock.ts';
 
 /** A set whose items each have a long error of their own. */
 function failingSet(name: string, count: number): StuckWork {

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
-import { TestClock } from '../../../../server/index.js';
-import { LostRuns } from '../../../../server/member/work/lost-runs.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
+import { TestClock } from '../../../../server/index.ts';
+import { LostRuns } from '../../../../server/member/work/lost-runs.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
 
 const KEYS = ['cron/sync/live/2027-01-01T00:00:00.000Z'];
 

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { itemId } from '../../../../common/platform/item-id.js';
-import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
-import { WorkOutcome } from '../../../../proto/gen/quorate/v1/report.js';
-import { FailingWork, ITEMS_MAX } from '../../../../server/member/work/failing-work.js';
-import { RECORDS_MAX } from '../../../../server/member/work/named-records.js';
-import type { ReportedOutcome } from '../../../../server/member/work/outcome.js';
-import { FORWARDED_MAX, ReportedWork } from '../../../../server/member/work/reported-work.js';
-import { outcomesFromRequest, outcomeToWire } from '../../../../server/rpc/admin/work-outcomes.js';
-import { MEMBER } from '../../../../server/state/model/caller.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { TestClock } from '../../../../server/testing/test-clock.js';
+import { itemId } from '../../../../common/platform/item-id.ts';
+import { OUTCOMES_MAX } from '../../../../common/work-outcomes.ts';
+import { WorkOutcome } from '../../../../proto/gen/quorate/v1/report.ts';
+import { FailingWork, ITEMS_MAX } from '../../../../server/member/work/failing-work.ts';
+import { RECORDS_MAX } from '../../../../server/member/work/named-records.ts';
+import type { ReportedOutcome } from '../../../../server/member/work/outcome.ts';
+import { FORWARDED_MAX, ReportedWork } from '../../../../server/member/work/reported-work.ts';
+import { outcomesFromRequest, outcomeToWire } from '../../../../server/rpc/admin/work-outcomes.ts';
+import { MEMBER } from '../../../../server/state/model/caller.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { TestClock } from '../../../../server/testing/test-clock.ts';
 
 const TERM: ReportedOutcome = {
   kind: 'term-failed',

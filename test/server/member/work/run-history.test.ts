@@ -6,7 +6,7 @@ import {
   RUNS_MAX,
   withoutExpiries,
   withRun,
-} from '../../../../server/member/work/run-history.js';
+} from '../../../../server/member/work/run-history.ts';
 
 /**
  * Parses runs that follow each other, each with a new token. A step is an end and its duration in seconds, and `+N` adds a

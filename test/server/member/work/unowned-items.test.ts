@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { itemId } from '../../../../common/platform/item-id.js';
-import { encodeWorker } from '../../../../common/recipes/sets.js';
-import { bytesFrom, byteStringFrom } from '../../../../server/lib/bytes.js';
-import { recipeObject } from '../../../../server/member/recipe-index.js';
-import { idOfKey, UnownedItems } from '../../../../server/member/work/unowned-items.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
+import { itemId } from '../../../../common/platform/item-id.ts';
+import { encodeWorker } from '../../../../common/recipes/sets.ts';
+import { bytesFrom, byteStringFrom } from '../../../../server/lib/bytes.ts';
+import { recipeObject } from '../../../../server/member/recipe-index.ts';
+import { idOfKey, UnownedItems } from '../../../../server/member/work/unowned-items.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
 
 const SET = recipeObject('work-sets/', 'work-sets/hub/');
 

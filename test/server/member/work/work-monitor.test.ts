@@ -1,13 +1,13 @@
 import { expect, it, vi } from 'vitest';
-import { itemId } from '../../../../common/platform/item-id.js';
-import { scheduledJobStart } from '../../../../common/platform/scheduled-job-start.js';
-import { encodeSchedule, schedulePlace } from '../../../../common/recipes/queue-schedules.js';
-import { encodeJob } from '../../../../common/recipes/queue.js';
-import { REPORTS_MAX, WorkMonitor } from '../../../../server/member/work/work-monitor.js';
-import { RecipeIndex } from '../../../../server/member/recipe-index.js';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { SortedKeys } from '../../../../server/lib/sorted-keys.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
+import { itemId } from '../../../../common/platform/item-id.ts';
+import { scheduledJobStart } from '../../../../common/platform/scheduled-job-start.ts';
+import { encodeSchedule, schedulePlace } from '../../../../common/recipes/queue-schedules.ts';
+import { encodeJob } from '../../../../common/recipes/queue.ts';
+import { REPORTS_MAX, WorkMonitor } from '../../../../server/member/work/work-monitor.ts';
+import { RecipeIndex } from '../../../../server/member/recipe-index.ts';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { SortedKeys } from '../../../../server/lib/sorted-keys.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
 
 async function monitorOf(keys: Readonly<Record<string, string>>, isServing = true): Promise<WorkMonitor> {
   const machine = StateMachine.create({ members: [] });

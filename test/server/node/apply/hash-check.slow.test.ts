@@ -1,14 +1,14 @@
 /** Tests that members with diverged state are detected and stop serving. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { compareBigints } from '../../../../server/lib/bytes.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { LIMITS } from '../../../../server/node/limits.js';
-import { HashCheck } from '../../../../server/node/apply/hash-check.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import { StateHashes } from '../../../../server/storage/state-hash.js';
-import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
-import { compact, put } from '../requests.js';
+import { compareBigints } from '../../../../server/lib/bytes.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
+import { HashCheck } from '../../../../server/node/apply/hash-check.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import { StateHashes } from '../../../../server/storage/state-hash.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.ts';
+import { compact, put } from '../requests.ts';
 
 let cluster = new NodeCluster(0);
 afterEach(async () => {

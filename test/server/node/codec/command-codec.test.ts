@@ -1,13 +1,13 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import { CompareResult, LogCommand, SortOrder, SortTarget } from '@quorate/proto/quorate/internal/command.js';
+import { CompareResult, LogCommand, SortOrder, SortTarget } from '../../../../proto/gen/quorate/internal/command.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../common/assert.js';
-import { NewerReleaseError } from '../../../../server/lib/newer-release-error.js';
-import { decodeCommand, encodeCommand } from '../../../../server/node/codec/command-codec.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import { command, proposalId, stamp } from '../arbitraries.js';
-import { put, txn } from '../requests.js';
+import { InvariantError } from '../../../../common/assert.ts';
+import { NewerReleaseError } from '../../../../server/lib/newer-release-error.ts';
+import { decodeCommand, encodeCommand } from '../../../../server/node/codec/command-codec.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import { command, proposalId, stamp } from '../arbitraries.ts';
+import { put, txn } from '../requests.ts';
 
 const ID = { member: 3n, boot: 2, seq: 9 };
 

@@ -1,10 +1,10 @@
-import { LogBatch, LogCommand } from '@quorate/proto/quorate/internal/command.js';
+import { LogBatch, LogCommand } from '../../../../proto/gen/quorate/internal/command.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../common/assert.js';
-import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
-import { batchLengths, commandsIn, encodeBatch } from '../../../../server/node/codec/entry-batch.js';
-import { LIMITS } from '../../../../server/node/limits.js';
+import { InvariantError } from '../../../../common/assert.ts';
+import { encodeCommand } from '../../../../server/node/codec/command-codec.ts';
+import { batchLengths, commandsIn, encodeBatch } from '../../../../server/node/codec/entry-batch.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
 
 const half = LIMITS.batchBytesMax / 2;
 

@@ -1,12 +1,12 @@
-import * as wire from '@quorate/proto/quorate/internal/raft.js';
+import * as wire from '../../../../proto/gen/quorate/internal/raft.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../common/assert.js';
-import { WireWriter } from '../../../../server/lib/wire-writer.js';
-import { appendSize, writeAppend } from '../../../../server/node/codec/append-codec.js';
-import { messageFromWire, messageToWire } from '../../../../server/node/codec/message-codec.js';
-import type { AppendRequest, Message } from '../../../../server/raft/types.js';
-import { entry, message } from '../arbitraries.js';
+import { InvariantError } from '../../../../common/assert.ts';
+import { WireWriter } from '../../../../server/lib/wire-writer.ts';
+import { appendSize, writeAppend } from '../../../../server/node/codec/append-codec.ts';
+import { messageFromWire, messageToWire } from '../../../../server/node/codec/message-codec.ts';
+import type { AppendRequest, Message } from '../../../../server/raft/types.ts';
+import { entry, message } from '../arbitraries.ts';
 
 /** Encodes a message, by hand where the server does, and decodes it with the generated codec. */
 function overTheWire(sent: Message): Message | undefined {

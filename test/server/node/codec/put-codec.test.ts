@@ -1,13 +1,13 @@
 /** Tests that the hand-written put codec encodes and decodes exactly like the generated one. */
-import { LogCommand, type Stamp as WireStamp } from '@quorate/proto/quorate/internal/command.js';
+import { LogCommand, type Stamp as WireStamp } from '../../../../proto/gen/quorate/internal/command.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeCommand, encodeCommand } from '../../../../server/node/codec/command-codec.js';
-import type { ProposalId } from '../../../../server/node/codec/logged-command.js';
-import { encodePut, readPut } from '../../../../server/node/codec/put-codec.js';
-import type { PutCommand, Stamp } from '../../../../server/state/model/command.js';
-import { damaged, safeNumber } from '../../storage/wire-arbitraries.js';
-import { memberId, stamp } from '../arbitraries.js';
+import { decodeCommand, encodeCommand } from '../../../../server/node/codec/command-codec.ts';
+import type { ProposalId } from '../../../../server/node/codec/logged-command.ts';
+import { encodePut, readPut } from '../../../../server/node/codec/put-codec.ts';
+import type { PutCommand, Stamp } from '../../../../server/state/model/command.ts';
+import { damaged, safeNumber } from '../../storage/wire-arbitraries.ts';
+import { memberId, stamp } from '../arbitraries.ts';
 
 const byteString = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array).toString('latin1'));
 const proposalId: fc.Arbitrary<ProposalId> = fc.record({ member: memberId, boot: safeNumber, seq: safeNumber });

@@ -1,7 +1,7 @@
 /** A running cluster that records its members' serving states, with helpers for load and slow members. */
-import type { ServingState } from '../../../../server/member/member.js';
-import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
-import { put } from '../requests.js';
+import type { ServingState } from '../../../../server/member/member.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.ts';
+import { put } from '../requests.ts';
 
 export async function observedCluster(size = 3, options: ClusterOptions = {}) {
   const cluster = new NodeCluster(size, options);

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { MemberHealth } from '../../../../server/member/health.js';
-import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.js';
-import { type RunningMember, TEST_OPTIONS } from '../node-cluster.js';
-import { observedCluster } from './observed-cluster.js';
+import { MemberHealth } from '../../../../server/member/health.ts';
+import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.ts';
+import { type RunningMember, TEST_OPTIONS } from '../node-cluster.ts';
+import { observedCluster } from './observed-cluster.ts';
 
 /** Opens a stream of each kind, and returns the error codes of those that have ended. */
 function openStreams({ kv, process }: RunningMember): Readonly<Record<string, string>> {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { observedCluster } from './observed-cluster.js';
+import { observedCluster } from './observed-cluster.ts';
 
 describe('the serving state', () => {
   it('does not change under load, in a leadership transfer or in an early election', async () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { RunningMember } from '../node-cluster.js';
-import { observedCluster } from './observed-cluster.js';
+import type { RunningMember } from '../node-cluster.ts';
+import { observedCluster } from './observed-cluster.ts';
 
 async function busyCluster(size = 3) {
   const observed = await observedCluster(size);

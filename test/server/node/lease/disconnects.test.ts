@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { Disconnects } from '../../../../server/node/lease/disconnects.js';
-import { Outages } from '../../../../server/node/lease/outages.js';
-import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { Disconnects } from '../../../../server/node/lease/disconnects.ts';
+import { Outages } from '../../../../server/node/lease/outages.ts';
+import type { ReadWaiter } from '../../../../server/node/read/revision-waits.ts';
 
 describe('the grace period before the lease of a disconnected client expires', () => {
   it('nearly stops counting down while the leader cannot confirm its quorum', () => {

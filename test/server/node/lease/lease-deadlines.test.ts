@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { LeaseDeadlines } from '../../../../server/node/lease/lease-deadlines.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { LeaseDeadlines } from '../../../../server/node/lease/lease-deadlines.ts';
 
 describe('the queue of lease deadlines', () => {
   it('returns exactly the expired leases under random adds, renewals and removals', () => {

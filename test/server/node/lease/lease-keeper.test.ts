@@ -1,14 +1,14 @@
 /** Tests LeaseKeeper alone, with a lease table and a log that the test controls. */
 import { describe, expect, it } from 'vitest';
-import { LeaseKeeper } from '../../../../server/node/lease/lease-keeper.js';
-import { LIMITS } from '../../../../server/node/limits.js';
-import type { LeaseBinding, LeaseTime } from '../../../../server/node/ports.js';
-import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { grant, put, revoke } from '../../state/commands.js';
-import { VirtualClock } from '../virtual-clock.js';
-import { Outages } from '../../../../server/node/lease/outages.js';
+import { LeaseKeeper } from '../../../../server/node/lease/lease-keeper.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
+import type { LeaseBinding, LeaseTime } from '../../../../server/node/ports.ts';
+import type { ReadWaiter } from '../../../../server/node/read/revision-waits.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { grant, put, revoke } from '../../state/commands.ts';
+import { VirtualClock } from '../virtual-clock.ts';
+import { Outages } from '../../../../server/node/lease/outages.ts';
 
 const TERM = 3;
 const CHECKPOINT_MS = 10_000;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { LeaseRequests } from '../../../../server/node/lease/lease-requests.js';
-import { LIMITS } from '../../../../server/node/limits.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { LeaseRequests } from '../../../../server/node/lease/lease-requests.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
 
 const STALE_MS = 1000;
 

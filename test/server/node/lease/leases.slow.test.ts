@@ -1,9 +1,9 @@
 /** Tests leases on a cluster: their lifetime, and the effect of leader changes and lost messages. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { LIMITS } from '../../../../server/node/limits.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
-import { get, put } from '../requests.js';
+import { LIMITS } from '../../../../server/node/limits.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.ts';
+import { get, put } from '../requests.ts';
 
 /** How late a lease may expire in a healthy cluster. */
 const LATE_MS = 100;

@@ -1,7 +1,7 @@
 /** Tests how long the leader keeps leases with an outage grace. Their TTL is 10 s. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { MEMBER } from '../../../../server/state/model/caller.js';
-import { NodeCluster } from '../node-cluster.js';
+import { MEMBER } from '../../../../server/state/model/caller.ts';
+import { NodeCluster } from '../node-cluster.ts';
 
 /** Starts three members, of which member 1 leads. Clients use member 2. */
 async function start() {

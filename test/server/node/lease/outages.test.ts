@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Outages } from '../../../../server/node/lease/outages.js';
+import { Outages } from '../../../../server/node/lease/outages.ts';
 
 /** Receives reports of member 1 at these times, about a connection from the time 0. */
 function reportedAt(...times: readonly number[]): Outages {

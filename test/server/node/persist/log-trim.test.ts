@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { USUAL_BUDGET } from '../../../../server/lib/memory-budget.js';
+import { USUAL_BUDGET } from '../../../../server/lib/memory-budget.ts';
 import {
   type LogView,
   type NeededLog,
   type TrimOptions,
   trimTarget,
-} from '../../../../server/node/persist/log-trim.js';
+} from '../../../../server/node/persist/log-trim.ts';
 
 const OPTIONS = { snapshotCount: 100, snapshotCatchUpEntries: 50 };
 const SMALL: LogView & NeededLog = {

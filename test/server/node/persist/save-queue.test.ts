@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../common/assert.js';
-import { USUAL_BUDGET } from '../../../../server/lib/memory-budget.js';
-import { LIMITS } from '../../../../server/node/limits.js';
-import { type SavedBatch, SaveQueue } from '../../../../server/node/persist/save-queue.js';
-import type { Ready } from '../../../../server/raft/ready.js';
-import type { ConfState, Entry, HardState, Message, SnapshotMeta } from '../../../../server/raft/types.js';
-import type { StateWrite } from '../../../../server/state/model/result.js';
-import type { AppliedPoint, MemberStore, SaveBatch } from '../../../../server/storage/member-store.js';
-import { microtasks } from '../virtual-clock.js';
+import { InvariantError } from '../../../../common/assert.ts';
+import { USUAL_BUDGET } from '../../../../server/lib/memory-budget.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
+import { type SavedBatch, SaveQueue } from '../../../../server/node/persist/save-queue.ts';
+import type { Ready } from '../../../../server/raft/ready.ts';
+import type { ConfState, Entry, HardState, Message, SnapshotMeta } from '../../../../server/raft/types.ts';
+import type { StateWrite } from '../../../../server/state/model/result.ts';
+import type { AppliedPoint, MemberStore, SaveBatch } from '../../../../server/storage/member-store.ts';
+import { microtasks } from '../virtual-clock.ts';
 
 const CONF: ConfState = { voters: [1n], learners: [] };
 const START = { hardState: { term: 1, vote: 0n, commit: 0 }, applied: appliedAt(0, 0) };

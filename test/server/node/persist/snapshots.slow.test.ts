@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../common/assert.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import type { OutgoingSnapshot } from '../../../../server/node/ports.js';
-import { EngineError } from '../../../../server/storage/engine/engine.js';
-import { StorageCorruptionError } from '../../../../server/storage/storage-errors.js';
-import { Snapshots } from '../../../../server/node/persist/snapshots.js';
-import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
-import { getAll, put } from '../requests.js';
+import { InvariantError } from '../../../../common/assert.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import type { OutgoingSnapshot } from '../../../../server/node/ports.ts';
+import { EngineError } from '../../../../server/storage/engine/engine.ts';
+import { StorageCorruptionError } from '../../../../server/storage/storage-errors.ts';
+import { Snapshots } from '../../../../server/node/persist/snapshots.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.ts';
+import { getAll, put } from '../requests.ts';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));

@@ -1,9 +1,9 @@
 /** Tests clusters of mixed releases. In these tests, compaction is a command that only the newer release supports. */
 import { describe, expect, it } from 'vitest';
-import { FLOOR_LEVEL, PREVIOUS_RELEASE } from '../../../../server/lib/feature-level.js';
-import { type Features, FEATURES } from '../../../../server/node/options.js';
-import { NodeCluster, type RunningMember } from '../node-cluster.js';
-import { compact, put } from '../requests.js';
+import { FLOOR_LEVEL, PREVIOUS_RELEASE } from '../../../../server/lib/feature-level.ts';
+import { type Features, FEATURES } from '../../../../server/node/options.ts';
+import { NodeCluster, type RunningMember } from '../node-cluster.ts';
+import { compact, put } from '../requests.ts';
 
 const release = (known: number): Features => ({
   known,

@@ -3,13 +3,13 @@
  * leader.
  */
 import { describe, expect, it } from 'vitest';
-import { ClusterTime } from '../../../../server/node/propose/cluster-time.js';
-import type { ProposeResult } from '../../../../server/raft/raft.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../../../server/state/session/session-limits.js';
-import type { ClusterTimeCommand, Command } from '../../../../server/state/model/command.js';
-import { grant, sessionOpen } from '../../state/commands.js';
-import { acquire } from '../../state/grant-commands.js';
+import { ClusterTime } from '../../../../server/node/propose/cluster-time.ts';
+import type { ProposeResult } from '../../../../server/raft/raft.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../../../server/state/session/session-limits.ts';
+import type { ClusterTimeCommand, Command } from '../../../../server/state/model/command.ts';
+import { grant, sessionOpen } from '../../state/commands.ts';
+import { acquire } from '../../state/grant-commands.ts';
 
 class ClusterTimeFixture {
   readonly machine = StateMachine.create({ members: [] });

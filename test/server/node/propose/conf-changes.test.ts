@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
-import { ConfChanges } from '../../../../server/node/propose/conf-changes.js';
-import type { ChangeMemberCommand } from '../../../../server/state/model/command.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
+import { encodeCommand } from '../../../../server/node/codec/command-codec.ts';
+import { ConfChanges } from '../../../../server/node/propose/conf-changes.ts';
+import type { ChangeMemberCommand } from '../../../../server/state/model/command.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
 
 const LEVEL = 2;
 const ID = { member: 1n, boot: 1, seq: 1 };

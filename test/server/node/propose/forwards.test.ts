@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SeenForwards, type ForwardKey } from '../../../../server/node/propose/forwards.js';
-import { LIMITS } from '../../../../server/node/limits.js';
+import { SeenForwards, type ForwardKey } from '../../../../server/node/propose/forwards.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
 
 const STARTUP_TERM = 3;
 const key = (parts: Partial<ForwardKey> = {}): ForwardKey => ({ term: 5, from: 2n, boot: 1, attempt: 1, ...parts });

@@ -1,11 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
-import { QuorateError as Refusal } from '../../../../server/lib/quorate-error.js';
-import { LIMITS } from '../../../../server/node/limits.js';
-import { type Proposal, Proposals, type ProposalWaiter } from '../../../../server/node/propose/proposals.js';
-import type { Applied } from '../../../../server/state/model/result.js';
-import { codeOfSync } from '../../../harness/error-codes.js';
+import type { ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { QuorateError as Refusal } from '../../../../server/lib/quorate-error.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
+import { type Proposal, Proposals, type ProposalWaiter } from '../../../../server/node/propose/proposals.ts';
+import type { Applied } from '../../../../server/state/model/result.ts';
+import { codeOfSync } from '../../../harness/error-codes.ts';
 
 const APPLIED: Applied = { outcome: { ok: true, result: { kind: 'compact' } }, revision: 7, events: [], writes: [] };
 

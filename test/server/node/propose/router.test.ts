@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import type { LevelResult } from '../../../../server/node/propose/cluster-level.js';
-import { commandsIn } from '../../../../server/node/codec/entry-batch.js';
-import { LIMITS } from '../../../../server/node/limits.js';
-import { ProposalRouter } from '../../../../server/node/propose/router.js';
-import type { Forward, ForwardResult, PeerMessage } from '../../../../server/node/ports.js';
-import { Proposals } from '../../../../server/node/propose/proposals.js';
-import type { ProposeResult } from '../../../../server/raft/raft.js';
-import type { Role } from '../../../../server/raft/types.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
+import type { LevelResult } from '../../../../server/node/propose/cluster-level.ts';
+import { commandsIn } from '../../../../server/node/codec/entry-batch.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
+import { ProposalRouter } from '../../../../server/node/propose/router.ts';
+import type { Forward, ForwardResult, PeerMessage } from '../../../../server/node/ports.ts';
+import { Proposals } from '../../../../server/node/propose/proposals.ts';
+import type { ProposeResult } from '../../../../server/raft/raft.ts';
+import type { Role } from '../../../../server/raft/types.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
 
 /** The subset of the Raft core that ProposalRouter uses. */
 class FakeRaft {

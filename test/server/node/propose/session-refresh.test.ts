@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { SessionRefresh } from '../../../../server/node/propose/session-refresh.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../../../server/state/session/session-limits.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
+import { SessionRefresh } from '../../../../server/node/propose/session-refresh.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../../../../server/state/session/session-limits.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -1,17 +1,17 @@
 /** The leader appends no command that would exhaust the heap of any member. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { HeapAccount } from '../../../../server/lib/heap-account.js';
-import { HEAP_GUARANTEED, roomFor } from '../../../../server/lib/memory-budget.js';
-import { AS_MEMBER } from '../../../../server/member/member.js';
-import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
-import { GROWTH_PER_BYTE_MAX, growthOf } from '../../../../server/state/command-growth.js';
-import { SESSION_BYTES } from '../../../../server/state/heap-bytes.js';
-import type { TxnCommand, TxnOp } from '../../../../server/state/model/command.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { codeOf } from '../../../harness/error-codes.js';
-import { del, put, range, txn } from '../../state/commands.js';
-import { acquire, release } from '../../state/grant-commands.js';
-import { NodeCluster, type RunningMember } from '../node-cluster.js';
+import { HeapAccount } from '../../../../server/lib/heap-account.ts';
+import { HEAP_GUARANTEED, roomFor } from '../../../../server/lib/memory-budget.ts';
+import { AS_MEMBER } from '../../../../server/member/member.ts';
+import { encodeCommand } from '../../../../server/node/codec/command-codec.ts';
+import { GROWTH_PER_BYTE_MAX, growthOf } from '../../../../server/state/command-growth.ts';
+import { SESSION_BYTES } from '../../../../server/state/heap-bytes.ts';
+import type { TxnCommand, TxnOp } from '../../../../server/state/model/command.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { codeOf } from '../../../harness/error-codes.ts';
+import { del, put, range, txn } from '../../state/commands.ts';
+import { acquire, release } from '../../state/grant-commands.ts';
+import { NodeCluster, type RunningMember } from '../node-cluster.ts';
 
 const SMALL = 1_000_000;
 const VALUE = 'x'.repeat(2_000);

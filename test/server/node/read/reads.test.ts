@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { LIMITS } from '../../../../server/node/limits.js';
-import { type ReadPoints, Reads } from '../../../../server/node/read/reads.js';
-import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { LIMITS } from '../../../../server/node/limits.ts';
+import { type ReadPoints, Reads } from '../../../../server/node/read/reads.ts';
+import type { ReadWaiter } from '../../../../server/node/read/revision-waits.ts';
 
 const RETRY_MS = 500;
 
@@ -24,7 +24,10 @@ class FakeReadIndex implements ReadPoints {
 
 class Waiter implements ReadWaiter {
   readonly outcomes: string[] = [];
-  constructor(readonly deadline = 10_000) {}
+  readonly deadline: number;
+  constructor(deadline = 10_000) {
+    this.deadline = deadline;
+  }
   ready(): void {
     this.outcomes.push('ready');
   }

@@ -1,11 +1,11 @@
 /** The Diagnosis service works where other services fail: without a leader, and on a learner. */
 import { expect, it } from 'vitest';
-import { KVDefinition, PutRequest } from '@quorate/proto/etcd/kv.js';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { DiagnosisDefinition, type LookResponse, MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { callOn } from '../call-on.js';
-import { refusalOf } from '../test-server.js';
-import { serveMember, type ServedMember, type ServedOptions } from '../served-member.js';
+import { KVDefinition, PutRequest } from '../../../../proto/gen/etcd/kv.ts';
+import { MaintenanceDefinition } from '../../../../proto/gen/etcd/maintenance.ts';
+import { DiagnosisDefinition, type LookResponse, MemberRole } from '../../../../proto/gen/quorate/v1/diagnosis.ts';
+import { callOn } from '../call-on.ts';
+import { refusalOf } from '../test-server.ts';
+import { serveMember, type ServedMember, type ServedOptions } from '../served-member.ts';
 
 const { look, events, renewals } = DiagnosisDefinition.methods;
 

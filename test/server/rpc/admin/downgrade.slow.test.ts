@@ -1,9 +1,12 @@
 /** Maintenance.Downgrade checks whether members of the previous release can join the cluster. */
-import { DowngradeRequest_DowngradeAction as Action, MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import {
+  DowngradeRequest_DowngradeAction as Action,
+  MaintenanceDefinition,
+} from '../../../../proto/gen/etcd/maintenance.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { checkDowngrade } from '../../../../server/rpc/admin/downgrade.js';
-import { callOn } from '../call-on.js';
-import { TestServer } from '../test-server.js';
+import { checkDowngrade } from '../../../../server/rpc/admin/downgrade.ts';
+import { callOn } from '../call-on.ts';
+import { TestServer } from '../test-server.ts';
 
 let fixture: TestServer;
 beforeAll(async () => {

@@ -1,16 +1,16 @@
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../common/assert.js';
-import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
-import { toSessionFailure } from '../../../../server/rpc/session/session-failure.js';
-import { MalformedMessage } from '../../../../server/rpc/framing/codec.js';
+import { InvariantError } from '../../../../common/assert.ts';
+import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { toSessionFailure } from '../../../../server/rpc/session/session-failure.ts';
+import { MalformedMessage } from '../../../../server/rpc/framing/codec.ts';
 import {
   codeTrailer,
   detailTrailer,
   errorTrailers,
   wireErrors,
   wireStatusOf,
-} from '../../../../server/rpc/call/errors.js';
+} from '../../../../server/rpc/call/errors.ts';
 
 /** The released status and message of every code. Clients depend on them, so they must not change. */
 const releasedStatuses: Readonly<Record<ErrorCode, readonly [code: number, text: string]>> = {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { readHeartbeat } from '../../../../client/wire/heartbeat-wire.js';
-import { moveClients, MOVING_STREAMS_MAX } from '../../../../server/bootstrap/move-clients.js';
-import type { ServingState } from '../../../../server/member/member.js';
-import { Heartbeats, HEARTBEATS_PER_SECOND_MAX } from '../../../../server/rpc/call/heartbeats.js';
-import { IGNORING_READER, type ServeStream } from '../../../../server/rpc/call/message-stream.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
-import { noCredentials } from '../open-auth.js';
+import { readHeartbeat } from '../../../../client/wire/heartbeat-wire.ts';
+import { moveClients, MOVING_STREAMS_MAX } from '../../../../server/bootstrap/move-clients.ts';
+import type { ServingState } from '../../../../server/member/member.ts';
+import { Heartbeats, HEARTBEATS_PER_SECOND_MAX } from '../../../../server/rpc/call/heartbeats.ts';
+import { IGNORING_READER, type ServeStream } from '../../../../server/rpc/call/message-stream.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
+import { noCredentials } from '../open-auth.ts';
 
 function start() {
   const clock = new VirtualClock();

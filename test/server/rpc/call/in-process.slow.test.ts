@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
-import { wireStatusOf } from '../../../../server/rpc/call/errors.js';
-import { InProcessServer, type LocalStatus } from '../../../../server/rpc/call/in-process.js';
-import { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
-import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.ts';
+import { wireStatusOf } from '../../../../server/rpc/call/errors.ts';
+import { InProcessServer, type LocalStatus } from '../../../../server/rpc/call/in-process.ts';
+import { MessageBundle } from '../../../../server/rpc/framing/message-bundle.ts';
+import type { UnaryCall } from '../../../../server/rpc/call/unary-call.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
 
 class Setup {
   readonly clock = new VirtualClock();

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { IncomingMessages } from '../../../../server/rpc/call/incoming-messages.js';
+import { IncomingMessages } from '../../../../server/rpc/call/incoming-messages.ts';
 
 class FakeStream {
   isPaused = false;

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { type ClientHttp2Stream, connect, constants } from 'node:http2';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { createGrpcServer } from '../../../../server/rpc/grpc/connections.js';
-import { IGNORING_READER } from '../../../../server/rpc/call/message-stream.js';
-import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
-import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { createGrpcServer } from '../../../../server/rpc/grpc/connections.ts';
+import { IGNORING_READER } from '../../../../server/rpc/call/message-stream.ts';
+import { MethodRegistry } from '../../../../server/rpc/call/registry.ts';
+import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.ts';
 
 const budget = new RequestLimiter();
 const noop = (): void => undefined;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { type Clock, systemClock } from '../../../../server/lib/clock.js';
-import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
+import { type Clock, systemClock } from '../../../../server/lib/clock.ts';
+import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.ts';
 
 const MANY = 1_000;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { bytesHeldMax, RequestLimiter, requestsInFlightMax } from '../../../../server/rpc/call/request-limiter.js';
-import { codeOfSync } from '../../../harness/error-codes.js';
+import { bytesHeldMax, RequestLimiter, requestsInFlightMax } from '../../../../server/rpc/call/request-limiter.ts';
+import { codeOfSync } from '../../../harness/error-codes.ts';
 
 describe('RequestLimiter', () => {
   it('rejects a request beyond the in-flight limit until another one finishes', () => {

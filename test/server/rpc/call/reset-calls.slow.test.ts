@@ -4,16 +4,16 @@
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { connect, createServer, type Socket } from 'node:net';
-import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition, LockRequest } from '@quorate/proto/etcd/lock.js';
+import { KVDefinition, RangeRequest } from '../../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../../proto/gen/etcd/lease.ts';
+import { LockDefinition, LockRequest } from '../../../../proto/gen/etcd/lock.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { rejectConnection } from '../../../../server/rpc/listener/reject.js';
-import { callOn } from '../call-on.js';
-import { TestServer } from '../test-server.js';
-import { serveMember } from '../served-member.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import { rejectConnection } from '../../../../server/rpc/listener/reject.ts';
+import { callOn } from '../call-on.ts';
+import { TestServer } from '../test-server.ts';
+import { serveMember } from '../served-member.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 const FRAMES = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6 } as const;

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.js';
-import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { StreamGuard } from '../../../../server/rpc/call/stream-guard.js';
-import { FakeMember } from '../fake-member.js';
-import { noCredentials, openAuth } from '../open-auth.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.ts';
+import { LongCalls } from '../../../../server/rpc/call/long-calls.ts';
+import { StreamGuard } from '../../../../server/rpc/call/stream-guard.ts';
+import { FakeMember } from '../fake-member.ts';
+import { noCredentials, openAuth } from '../open-auth.ts';
 
 const needsLeader = true;
 

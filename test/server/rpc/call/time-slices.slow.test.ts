@@ -1,6 +1,6 @@
 import { setImmediate as round } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { nextSlice } from '../../../../server/rpc/call/time-slices.js';
+import { nextSlice } from '../../../../server/rpc/call/time-slices.ts';
 
 it('long-running tasks that yield to the event loop resume one per iteration, in FIFO order', async () => {
   const taken: string[] = [];

@@ -1,15 +1,15 @@
 import { Client, credentials, Metadata, Server, ServerCredentials } from '@grpc/grpc-js';
-import { KVDefinition, type RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { KVDefinition, type RangeResponse } from '../../../../proto/gen/etcd/kv.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
-import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
-import { registerMethods } from '../../../../server/rpc/grpc-js/calls.js';
-import type { ServeUnary } from '../../../../server/rpc/call/unary-call.js';
-import { type CallContext, UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
-import { noCredentials, openCallDeps } from '../open-auth.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { LongCalls } from '../../../../server/rpc/call/long-calls.ts';
+import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.ts';
+import { MethodRegistry } from '../../../../server/rpc/call/registry.ts';
+import { registerMethods } from '../../../../server/rpc/grpc-js/calls.ts';
+import type { ServeUnary } from '../../../../server/rpc/call/unary-call.ts';
+import { type CallContext, UnaryCalls } from '../../../../server/rpc/call/unary-calls.ts';
+import { noCredentials, openCallDeps } from '../open-auth.ts';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const server = new Server();

@@ -3,12 +3,12 @@ import { type ClientHttp2Session, connect, createServer, type Http2Session } fro
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { GrpcTransport } from '../../../../client/transport/grpc-transport.js';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
-import { type ServedMember, serveMember } from '../served-member.js';
+import { GrpcTransport } from '../../../../client/transport/grpc-transport.ts';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.ts';
+import { type ServedMember, serveMember } from '../served-member.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const cleanups: (() => unknown)[] = [];

@@ -1,6 +1,6 @@
 /** The Coordination service and session grant requests through a real gRPC client: fields, errors and limits. */
 import { type Client, Metadata } from '@grpc/grpc-js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { LeaseDefinition } from '../../../../proto/gen/etcd/lease.ts';
 import {
   CoordinationDefinition,
   GrantAcquireRequest,
@@ -9,14 +9,14 @@ import {
   GrantOrder,
   GrantObserveRequest,
   GrantObserveResponse,
-} from '@quorate/proto/quorate/v1/coordination.js';
+} from '../../../../proto/gen/quorate/v1/coordination.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import type { UnaryMethod } from '../../../../server/rpc/call/unary-calls.js';
-import { callOn } from '../call-on.js';
-import { refusalOf } from '../test-server.js';
-import { GrpcClient, request } from '../session-client.js';
-import { serveMember, type ServedMember } from '../served-member.js';
+import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import type { UnaryMethod } from '../../../../server/rpc/call/unary-calls.ts';
+import { callOn } from '../call-on.ts';
+import { refusalOf } from '../test-server.ts';
+import { GrpcClient, request } from '../session-client.ts';
+import { serveMember, type ServedMember } from '../served-member.ts';
 
 const { acquire, release, proclaim, force, describe: describeNames, observe } = CoordinationDefinition.methods;
 const passBytes = (bytes: Buffer): Buffer => bytes;

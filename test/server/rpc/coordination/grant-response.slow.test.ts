@@ -1,9 +1,9 @@
-import { GrantDescribeResponse } from '@quorate/proto/quorate/v1/coordination.js';
+import { GrantDescribeResponse } from '../../../../proto/gen/quorate/v1/coordination.ts';
 import { describe, expect, it } from 'vitest';
-import type { QueueReply } from '../../../../server/member/grant-member.js';
-import { encodeDescribe } from '../../../../server/rpc/coordination/grant-response.js';
-import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
-import { acquire } from '../../state/grant-commands.js';
+import type { QueueReply } from '../../../../server/member/grant-member.ts';
+import { encodeDescribe } from '../../../../server/rpc/coordination/grant-response.ts';
+import type { GrantEntry } from '../../../../server/state/model/grant-entry.ts';
+import { acquire } from '../../state/grant-commands.ts';
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
 

@@ -1,15 +1,15 @@
 /** The Lock and Election services through a real gRPC client. Keys, headers, status codes and texts match etcd's. */
 import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { ElectionDefinition, LeaderRequest, LeaderResponse } from '@quorate/proto/etcd/election.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
+import { ElectionDefinition, LeaderRequest, LeaderResponse } from '../../../../proto/gen/etcd/election.ts';
+import { LeaseDefinition } from '../../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../../proto/gen/etcd/lock.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { keyQuery } from '../../../../server/state/key-query.js';
-import type { UnaryMethod } from '../../../../server/rpc/call/unary-calls.js';
-import { callOn, OpenStream } from '../call-on.js';
-import { refusalOf } from '../test-server.js';
-import { serveMember, type ServedMember } from '../served-member.js';
+import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import { keyQuery } from '../../../../server/state/key-query.ts';
+import type { UnaryMethod } from '../../../../server/rpc/call/unary-calls.ts';
+import { callOn, OpenStream } from '../call-on.ts';
+import { refusalOf } from '../test-server.ts';
+import { serveMember, type ServedMember } from '../served-member.ts';
 
 const { lock, unlock } = LockDefinition.methods;
 const { campaign, proclaim, leader, resign, observe } = ElectionDefinition.methods;

@@ -1,4 +1,4 @@
-import { PutRequest, RangeRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
+import { PutRequest, RangeRequest, TxnRequest } from '../../../../proto/gen/etcd/kv.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -6,7 +6,7 @@ import {
   encodeMessage,
   MalformedMessage,
   type MessageType,
-} from '../../../../server/rpc/framing/codec.js';
+} from '../../../../server/rpc/framing/codec.ts';
 
 const int64 = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
 const bytes = fc.uint8Array({ maxLength: 300 }).map((array) => Buffer.from(array));

@@ -1,6 +1,6 @@
 import { Client, credentials, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { expect, it } from 'vitest';
-import { MessageBundle, serializeBundle } from '../../../../server/rpc/framing/message-bundle.js';
+import { MessageBundle, serializeBundle } from '../../../../server/rpc/framing/message-bundle.ts';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 

@@ -1,8 +1,8 @@
 import { Writable } from 'node:stream';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
-import { FramingError, MessageSplitter } from '../../../../server/rpc/framing/message-splitter.js';
+import { writeFramed } from '../../../../server/rpc/framing/message-frame.ts';
+import { FramingError, MessageSplitter } from '../../../../server/rpc/framing/message-splitter.ts';
 
 const BYTES_MAX = 200_000;
 const messages = [Buffer.from('one'), Buffer.alloc(0), Buffer.alloc(100_000, 'x'), Buffer.from('last')];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
-import { OneMessage } from '../../../../server/rpc/framing/one-message.js';
+import { writeFramed } from '../../../../server/rpc/framing/message-frame.ts';
+import { OneMessage } from '../../../../server/rpc/framing/one-message.ts';
 
 const message = Buffer.from(Array.from({ length: 20_000 }, (_, at) => at % 251));
 

@@ -1,8 +1,8 @@
-import { PutRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
+import { PutRequest, TxnRequest } from '../../../../proto/gen/etcd/kv.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { txnRequestShape } from '../../../../server/rpc/kv/kv-request.js';
-import { FLAT, wireFault } from '../../../../server/rpc/framing/wire-check.js';
+import { txnRequestShape } from '../../../../server/rpc/kv/kv-request.ts';
+import { FLAT, wireFault } from '../../../../server/rpc/framing/wire-check.ts';
 
 const put = Buffer.from(PutRequest.encode(PutRequest.fromPartial({ key: Buffer.from('k'), lease: -1n })).finish());
 

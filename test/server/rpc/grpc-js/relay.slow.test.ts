@@ -9,16 +9,16 @@ import {
 } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
 import { Client, credentials } from '@grpc/grpc-js';
-import { KVDefinition, RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { KVDefinition, RangeRequest, RangeResponse } from '../../../../proto/gen/etcd/kv.ts';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { createConfig } from '../../../../server/config/config.js';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { Certificates } from '../../../../server/tls/certificates.js';
-import { Authority } from '../../../harness/certificates.js';
-import { TestServer } from '../test-server.js';
+import { createConfig } from '../../../../server/config/config.ts';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import { Certificates } from '../../../../server/tls/certificates.ts';
+import { Authority } from '../../../harness/certificates.ts';
+import { TestServer } from '../test-server.ts';
 
 type StreamHandler = (stream: ServerHttp2Stream) => void;
 

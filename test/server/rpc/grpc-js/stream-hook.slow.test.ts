@@ -7,11 +7,11 @@ import {
   type OutgoingHttpHeaders,
 } from 'node:http2';
 import { gzipSync } from 'node:zlib';
-import { PutRequest, PutResponse } from '@quorate/proto/etcd/kv.js';
+import { PutRequest, PutResponse } from '../../../../proto/gen/etcd/kv.ts';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { receiveOverheadBytes } from '../../../../server/rpc/client-services.js';
-import { TestServer } from '../test-server.js';
-import { header } from '../fake-member.js';
+import { receiveOverheadBytes } from '../../../../server/rpc/client-services.ts';
+import { TestServer } from '../test-server.ts';
+import { header } from '../fake-member.ts';
 
 const maxRequestBytes = 4_096;
 const putPath = '/etcdserverpb.KV/Put';

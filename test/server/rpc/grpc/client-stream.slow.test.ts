@@ -3,15 +3,15 @@ import { connect, createServer, type Http2Server, type ServerHttp2Stream } from 
 import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
 import { getDefaultHighWaterMark, setDefaultHighWaterMark } from 'node:stream';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
-import { type Clock, systemClock } from '../../../../server/lib/clock.js';
-import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
-import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
-import { OutgoingStream } from '../../../../server/rpc/grpc/client-stream.js';
-import { flag } from '../../../../server/rpc/http2/frames.js';
-import type { MessageStream, StreamReader } from '../../../../server/rpc/call/message-stream.js';
-import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
-import { frame, headersFrame, okHeaders } from '../http2/loopback.js';
+import { type Clock, systemClock } from '../../../../server/lib/clock.ts';
+import { MethodRegistry } from '../../../../server/rpc/call/registry.ts';
+import { GrpcConnections } from '../../../../server/rpc/grpc/connections.ts';
+import { OutgoingStream } from '../../../../server/rpc/grpc/client-stream.ts';
+import { flag } from '../../../../server/rpc/http2/frames.ts';
+import type { MessageStream, StreamReader } from '../../../../server/rpc/call/message-stream.ts';
+import { writeFramed } from '../../../../server/rpc/framing/message-frame.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
+import { frame, headersFrame, okHeaders } from '../http2/loopback.ts';
 
 const BYTES_MAX = 4 * 1024 * 1024;
 const noop = (): void => undefined;

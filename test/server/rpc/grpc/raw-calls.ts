@@ -1,7 +1,7 @@
 /** Builds gRPC and HTTP requests as raw HTTP/2 frames. */
 import { gzipSync } from 'node:zlib';
-import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
-import { headersFrame, number32 } from '../http2/loopback.js';
+import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.ts';
+import { headersFrame, number32 } from '../http2/loopback.ts';
 
 export type Fields = Readonly<Record<string, string>>;
 

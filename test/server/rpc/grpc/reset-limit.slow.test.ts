@@ -1,14 +1,14 @@
 /** Only resets of unanswered calls count against the reset limit, whether a call is served directly or relayed. */
 import { constants } from 'node:http2';
-import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
+import { LeaseKeepAliveRequest } from '../../../../proto/gen/etcd/lease.ts';
 import { beforeEach, expect, it } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { type LogFields, silentLogger } from '../../../../server/lib/logger.js';
-import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
-import { RESET_BURST_MAX } from '../../../../server/rpc/http2/reset-limit.js';
-import { type ServedMember, serveMember } from '../served-member.js';
-import { frame, number32, RawClient } from '../http2/loopback.js';
-import { type Fields, GRPC, grpcMessage, GZIP, requestFrame } from './raw-calls.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { type LogFields, silentLogger } from '../../../../server/lib/logger.ts';
+import { flag, frameType } from '../../../../server/rpc/http2/frames.ts';
+import { RESET_BURST_MAX } from '../../../../server/rpc/http2/reset-limit.ts';
+import { type ServedMember, serveMember } from '../served-member.ts';
+import { frame, number32, RawClient } from '../http2/loopback.ts';
+import { type Fields, GRPC, grpcMessage, GZIP, requestFrame } from './raw-calls.ts';
 
 const KEEP_ALIVE = 'POST /etcdserverpb.Lease/LeaseKeepAlive';
 const BATCH = 200;

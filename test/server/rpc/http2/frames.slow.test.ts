@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type Frame, FRAME_BYTES_MAX, FRAME_HEAD_BYTES, FrameSplitter } from '../../../../server/rpc/http2/frames.js';
-import { frame, NOTHING } from './loopback.js';
+import { type Frame, FRAME_BYTES_MAX, FRAME_HEAD_BYTES, FrameSplitter } from '../../../../server/rpc/http2/frames.ts';
+import { frame, NOTHING } from './loopback.ts';
 
 const payloadBytes = fc.oneof(fc.nat(30), fc.nat(FRAME_BYTES_MAX), fc.constant(FRAME_BYTES_MAX));
 const chunkBytes = fc.oneof(fc.nat(20), fc.nat(70_000), fc.constant(FRAME_HEAD_BYTES + FRAME_BYTES_MAX));

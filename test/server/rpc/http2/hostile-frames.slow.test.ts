@@ -4,8 +4,8 @@
  */
 import { constants } from 'node:http2';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
-import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
+import { flag, frameType } from '../../../../server/rpc/http2/frames.ts';
+import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.ts';
 import {
   Echo,
   frame,
@@ -17,7 +17,7 @@ import {
   serve,
   type Served,
   setting,
-} from './loopback.js';
+} from './loopback.ts';
 
 const { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE: WINDOW } = constants;
 const open = headersFrame(1);

@@ -1,7 +1,7 @@
 /** Decodes the examples of RFC 7541, appendix C, and rejects invalid header blocks. */
 import { describe, expect, it } from 'vitest';
-import { HeaderDecoder } from '../../../../server/rpc/http2/hpack-decoder.js';
-import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
+import { HeaderDecoder } from '../../../../server/rpc/http2/hpack-decoder.ts';
+import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.ts';
 
 const date = (second: number): string => `Mon, 21 Oct 2013 20:13:${second} GMT`;
 const first = { ':method': 'GET', ':scheme': 'http', ':path': '/', ':authority': 'www.example.com' };

@@ -4,14 +4,14 @@ import { Duplex } from 'node:stream';
 import { setImmediate as nextSlice } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { ClientConnection } from '../../../../server/rpc/http2/client-connection.js';
-import { ConnectionError } from '../../../../server/rpc/http2/connection-error.js';
-import { Http2Connection } from '../../../../server/rpc/http2/server-connection.js';
-import { flag, FRAME_HEAD_BYTES } from '../../../../server/rpc/http2/frames.js';
-import { HeaderDecoder, headerBytesMax } from '../../../../server/rpc/http2/hpack-decoder.js';
-import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
-import { fuzz, mutationsOf } from '../../../harness/fuzz.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { ClientConnection } from '../../../../server/rpc/http2/client-connection.ts';
+import { ConnectionError } from '../../../../server/rpc/http2/connection-error.ts';
+import { Http2Connection } from '../../../../server/rpc/http2/server-connection.ts';
+import { flag, FRAME_HEAD_BYTES } from '../../../../server/rpc/http2/frames.ts';
+import { HeaderDecoder, headerBytesMax } from '../../../../server/rpc/http2/hpack-decoder.ts';
+import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.ts';
+import { fuzz, mutationsOf } from '../../../harness/fuzz.ts';
 import {
   Echo,
   frame,
@@ -23,7 +23,7 @@ import {
   requestHeaders,
   setting,
   WINDOW_BYTES,
-} from './loopback.js';
+} from './loopback.ts';
 
 /** Three requests of RFC 7541, C.3 and C.4: a table size, literals, Huffman codes and references to the dynamic table. */
 const HEADER_BLOCKS: readonly Buffer[] = [

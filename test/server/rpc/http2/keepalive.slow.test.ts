@@ -1,8 +1,8 @@
 /** Keepalive: the server pings a silent client, and closes the connection only if the ping gets no response. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { type Clock, systemClock } from '../../../../server/lib/clock.js';
-import { flag, type Frame, frameType } from '../../../../server/rpc/http2/frames.js';
-import { Echo, frame, RawClient, serve, type Served } from './loopback.js';
+import { type Clock, systemClock } from '../../../../server/lib/clock.ts';
+import { flag, type Frame, frameType } from '../../../../server/rpc/http2/frames.ts';
+import { Echo, frame, RawClient, serve, type Served } from './loopback.ts';
 
 const keepaliveMs = { interval: 30_000, timeout: 20_000 };
 

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { ClientConnection } from '../../../../server/rpc/http2/client-connection.js';
-import { serve } from './loopback.js';
+import { ClientConnection } from '../../../../server/rpc/http2/client-connection.ts';
+import { serve } from './loopback.ts';
 
 const CHUNK = Buffer.alloc(2 ** 24);
 const TOTAL_BYTES = 2 ** 32 + CHUNK.length;

@@ -4,12 +4,12 @@
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { type Clock, systemClock } from '../../../../server/lib/clock.js';
-import { type ConnectionOptions, Http2Connection } from '../../../../server/rpc/http2/server-connection.js';
-import { flag, type Frame, FrameSplitter, frameType, writeFrameHead } from '../../../../server/rpc/http2/frames.js';
-import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
-import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.js';
-import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
+import { type Clock, systemClock } from '../../../../server/lib/clock.ts';
+import { type ConnectionOptions, Http2Connection } from '../../../../server/rpc/http2/server-connection.ts';
+import { flag, type Frame, FrameSplitter, frameType, writeFrameHead } from '../../../../server/rpc/http2/frames.ts';
+import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.ts';
+import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.ts';
+import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.ts';
 
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 export const NOTHING: Buffer = Buffer.alloc(0);

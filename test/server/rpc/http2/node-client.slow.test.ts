@@ -8,10 +8,10 @@ import {
   type SecureClientSessionOptions,
 } from 'node:http2';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { RequestHeaders } from '../../../../server/rpc/http2/hpack-decoder.js';
-import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
-import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.js';
-import { Echo, okHeaders, serve, type Served } from './loopback.js';
+import type { RequestHeaders } from '../../../../server/rpc/http2/hpack-decoder.ts';
+import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.ts';
+import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.ts';
+import { Echo, okHeaders, serve, type Served } from './loopback.ts';
 
 const LARGE = Buffer.from(Array.from({ length: 700_001 }, (_, at) => at % 251));
 

@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import type { ConnectionOptions } from '../../../../server/rpc/http2/server-connection.js';
-import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
-import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
-import { frame, headersFrame, okHeaders, RawClient, serve } from './loopback.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import type { ConnectionOptions } from '../../../../server/rpc/http2/server-connection.ts';
+import { flag, frameType } from '../../../../server/rpc/http2/frames.ts';
+import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.ts';
+import { frame, headersFrame, okHeaders, RawClient, serve } from './loopback.ts';
 
 /** An unknown frame type, which the server ignores. */
 const FILLER_TYPE = 99;

@@ -4,10 +4,10 @@
  */
 import { constants } from 'node:http2';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { flag, type Frame, frameType } from '../../../../server/rpc/http2/frames.js';
-import { HeaderDecoder, type RequestHeaders } from '../../../../server/rpc/http2/hpack-decoder.js';
-import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.js';
-import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.js';
+import { flag, type Frame, frameType } from '../../../../server/rpc/http2/frames.ts';
+import { HeaderDecoder, type RequestHeaders } from '../../../../server/rpc/http2/hpack-decoder.ts';
+import { encodeHeaders } from '../../../../server/rpc/http2/hpack-encoder.ts';
+import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.ts';
 import {
   Echo,
   frame,
@@ -22,7 +22,7 @@ import {
   type Served,
   setting,
   WINDOW_BYTES,
-} from './loopback.js';
+} from './loopback.ts';
 
 type Fields = Readonly<Record<string, string | string[] | undefined>>;
 type Case = [rule: string, frames: readonly Buffer[]];

@@ -1,7 +1,7 @@
 /** Tests one Http2Stream against a fake connection that records what the stream sends. */
 import { describe, expect, it } from 'vitest';
-import { frameType, type Frame } from '../../../../server/rpc/http2/frames.js';
-import { type DataReader, Http2Stream, type StreamTransport } from '../../../../server/rpc/http2/stream.js';
+import { frameType, type Frame } from '../../../../server/rpc/http2/frames.ts';
+import { type DataReader, Http2Stream, type StreamTransport } from '../../../../server/rpc/http2/stream.ts';
 
 const WINDOW = 100_000;
 

@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { type ClientHttp2Stream, connect, constants } from 'node:http2';
 import { afterEach, expect, it } from 'vitest';
-import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
-import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.js';
-import { frame, headersFrame, number32, okHeaders, RawClient, serve, type Served, setting } from './loopback.js';
+import { flag, frameType } from '../../../../server/rpc/http2/frames.ts';
+import type { DataReader, Http2Stream } from '../../../../server/rpc/http2/stream.ts';
+import { frame, headersFrame, number32, okHeaders, RawClient, serve, type Served, setting } from './loopback.ts';
 
 const SILENT: DataReader = {
   data: () => undefined,

@@ -10,17 +10,17 @@ import {
   type RequestOp,
   TxnRequest,
   TxnResponse,
-} from '@quorate/proto/etcd/kv.js';
+} from '../../../../proto/gen/etcd/kv.ts';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../common/assert.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { KeyValue } from '../../../../server/state/model/result.js';
-import { encodeLargeRange } from '../../../../server/rpc/kv/large-response.js';
-import { answerBytesMax } from '../../../../server/rpc/call/request-limiter.js';
-import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { TestServer, type Refused, refusalOf } from '../test-server.js';
-import { header } from '../fake-member.js';
+import { InvariantError } from '../../../../common/assert.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { KeyValue } from '../../../../server/state/model/result.ts';
+import { encodeLargeRange } from '../../../../server/rpc/kv/large-response.ts';
+import { answerBytesMax } from '../../../../server/rpc/call/request-limiter.ts';
+import { encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import { TestServer, type Refused, refusalOf } from '../test-server.ts';
+import { header } from '../fake-member.ts';
 
 const { range, put, deleteRange, txn, compact } = KVDefinition.methods;
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');

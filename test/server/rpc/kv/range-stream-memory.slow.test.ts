@@ -1,14 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { KVService, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { KVService, RangeRequest } from '../../../../proto/gen/etcd/kv.ts';
 import { describe, expect, it } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { InProcessServer, type LocalStatus } from '../../../../server/rpc/call/in-process.js';
-import { StreamCalls } from '../../../../server/rpc/call/registry.js';
-import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
-import { type RangeStreamDeps, serveRangeStream } from '../../../../server/rpc/kv/range-stream.js';
-import { NOBODY } from '../../../../server/state/model/caller.js';
-import { Stats } from '../../../../server/stats/stats.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { InProcessServer, type LocalStatus } from '../../../../server/rpc/call/in-process.ts';
+import { StreamCalls } from '../../../../server/rpc/call/registry.ts';
+import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.ts';
+import { type RangeStreamDeps, serveRangeStream } from '../../../../server/rpc/kv/range-stream.ts';
+import { NOBODY } from '../../../../server/state/model/caller.ts';
+import { Stats } from '../../../../server/stats/stats.ts';
 
 const STREAMS = 10;
 const VALUE = 'v'.repeat(100_000);

@@ -1,12 +1,12 @@
 import { Metadata } from '@grpc/grpc-js';
-import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { KVService, RangeRequest, type RangeResponse, RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
+import { AuthDefinition } from '../../../../proto/gen/etcd/auth.ts';
+import { KVService, RangeRequest, type RangeResponse, RangeStreamResponse } from '../../../../proto/gen/etcd/kv.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect } from '../../../../client/index.js';
-import { CHUNK_BYTES, CHUNK_KEYS_MAX } from '../../../../server/state/mvcc/range-chunk.js';
-import { compact, del, put, txn } from '../../node/requests.js';
-import { type ServedMember, serveMember } from '../served-member.js';
-import { refusalOf } from '../test-server.js';
+import { connect } from '../../../../client/index.ts';
+import { CHUNK_BYTES, CHUNK_KEYS_MAX } from '../../../../server/state/mvcc/range-chunk.ts';
+import { compact, del, put, txn } from '../../node/requests.ts';
+import { type ServedMember, serveMember } from '../served-member.ts';
+import { refusalOf } from '../test-server.ts';
 
 type Fields = Partial<RangeRequest>;
 

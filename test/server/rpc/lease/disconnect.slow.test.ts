@@ -2,11 +2,11 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect } from 'node:http2';
 import { createConnection, type Socket } from 'node:net';
-import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
+import { LeaseKeepAliveRequest } from '../../../../proto/gen/etcd/lease.ts';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { GrpcTransport } from '../../../../client/transport/grpc-transport.js';
-import { REBIND_ID, readKeepAliveResponse } from '../../../../client/wire/lease-wire.js';
-import { TestServer } from '../test-server.js';
+import { GrpcTransport } from '../../../../client/transport/grpc-transport.ts';
+import { REBIND_ID, readKeepAliveResponse } from '../../../../client/wire/lease-wire.ts';
+import { TestServer } from '../test-server.ts';
 
 interface Ends {
   readonly fixture: TestServer;

@@ -1,14 +1,14 @@
 /** How a keepalive stream orders and batches its responses. lease-service.slow.test.ts tests it over a real connection. */
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../../proto/gen/etcd/lease.ts';
 import { expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { KeepAliveStream } from '../../../../server/rpc/lease/keep-alive-stream.js';
-import type { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
-import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
-import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
-import { noCredentials } from '../open-auth.js';
-import { FakeLeases } from '../fake-leases.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import { KeepAliveStream } from '../../../../server/rpc/lease/keep-alive-stream.ts';
+import type { MessageBundle } from '../../../../server/rpc/framing/message-bundle.ts';
+import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.ts';
+import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.ts';
+import { noCredentials } from '../open-auth.ts';
+import { FakeLeases } from '../fake-leases.ts';
 
 class FakeCall implements MessageStream {
   readonly credentials = noCredentials;

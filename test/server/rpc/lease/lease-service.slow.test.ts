@@ -1,13 +1,13 @@
 /** The Lease service over gRPC: the conversion of requests and responses, and the behavior of keepalive streams. */
 import { type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { LeaseDefinition, LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { LeaseDefinition, LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../../proto/gen/etcd/lease.ts';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { renewalsPerStreamMax } from '../../../../server/rpc/lease/keep-alive-stream.js';
-import { TestServer, refusalOf } from '../test-server.js';
-import { FakeLeases } from '../fake-leases.js';
-import { header } from '../fake-member.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import { renewalsPerStreamMax } from '../../../../server/rpc/lease/keep-alive-stream.ts';
+import { TestServer, refusalOf } from '../test-server.ts';
+import { FakeLeases } from '../fake-leases.ts';
+import { header } from '../fake-member.ts';
 
 let fixture: TestServer;
 beforeAll(async () => {

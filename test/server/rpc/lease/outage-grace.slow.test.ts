@@ -1,10 +1,10 @@
 /** Tests the outage grace on the wire, and which callers of the client port count as clients. */
 import { once } from 'node:events';
-import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { KVDefinition, RangeRequest } from '../../../../proto/gen/etcd/kv.ts';
 import { connect } from 'node:http2';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { methodPath } from '../../../../server/rpc/call/registry.js';
-import { serveMember } from '../served-member.js';
+import { methodPath } from '../../../../server/rpc/call/registry.ts';
+import { serveMember } from '../served-member.ts';
 
 describe.each(['builtin', 'grpc-js'] as const)('the %s server', (grpcServer) => {
   it('counts an idle client by its pings, and no health check', async () => {

@@ -1,11 +1,11 @@
 /** The hand-written keepalive codec agrees with the generated code. */
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../../proto/gen/etcd/lease.ts';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Header } from '../../../../server/member/member.js';
-import { decodeMessage, encodeMessage, MalformedMessage } from '../../../../server/rpc/framing/codec.js';
-import { headerToWire } from '../../../../server/rpc/kv/kv-response.js';
-import { decodeRenewal, RenewalEncoder } from '../../../../server/rpc/lease/renewal-codec.js';
+import type { Header } from '../../../../server/member/member.ts';
+import { decodeMessage, encodeMessage, MalformedMessage } from '../../../../server/rpc/framing/codec.ts';
+import { headerToWire } from '../../../../server/rpc/kv/kv-response.ts';
+import { decodeRenewal, RenewalEncoder } from '../../../../server/rpc/lease/renewal-codec.ts';
 
 const int64 = fc.oneof(
   fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),

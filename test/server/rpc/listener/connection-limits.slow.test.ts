@@ -1,6 +1,6 @@
 /** The connection limits leave file descriptors free for the storage engine. */
 import { expect, test } from 'vitest';
-import { connectionsMax, peerConnectionsMax } from '../../../../server/rpc/listener/connection-limits.js';
+import { connectionsMax, peerConnectionsMax } from '../../../../server/rpc/listener/connection-limits.ts';
 
 test.each([
   ['256', 128, 16],

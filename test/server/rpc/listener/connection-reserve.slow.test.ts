@@ -1,9 +1,9 @@
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { Listeners } from '../../../../server/rpc/listener/listeners.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { Listeners } from '../../../../server/rpc/listener/listeners.ts';
 
 // Only Linux has more than one IPv4 loopback address by default.
 it.runIf(process.platform === 'linux')('Listeners keep the last connections for hosts that have few', async () => {

@@ -2,12 +2,12 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { expect, it, onTestFinished } from 'vitest';
-import { ProbeServer } from '../../../../server/http/probe-server.js';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { Listeners } from '../../../../server/rpc/listener/listeners.js';
-import { freePort } from '../../../harness/ports.js';
+import { ProbeServer } from '../../../../server/http/probe-server.ts';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { Listeners } from '../../../../server/rpc/listener/listeners.ts';
+import { freePort } from '../../../harness/ports.ts';
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
 

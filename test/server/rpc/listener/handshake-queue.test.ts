@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
-import { HandshakeQueue } from '../../../../server/rpc/listener/handshake-queue.js';
+import { HandshakeQueue } from '../../../../server/rpc/listener/handshake-queue.ts';
 
 /** Queues `count` connections. Each event loop iteration takes 1 ms. */
 function queueOf(count: number) {

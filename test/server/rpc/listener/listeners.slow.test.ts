@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { connect, Socket } from 'node:net';
 import { expect, it, vi } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { Listeners } from '../../../../server/rpc/listener/listeners.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { Listeners } from '../../../../server/rpc/listener/listeners.ts';
 
 it('accepted connections set TCP_NODELAY', async () => {
   const setNoDelay = vi.spyOn(Socket.prototype, 'setNoDelay');

@@ -1,15 +1,15 @@
 /** The hand-written codec for append frames agrees with the generated code, for any input. */
-import { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
-import { Entry as WireEntry, EntryKind } from '@quorate/proto/quorate/internal/raft.js';
+import { PeerFrame } from '../../../../proto/gen/quorate/internal/peer.ts';
+import { Entry as WireEntry, EntryKind } from '../../../../proto/gen/quorate/internal/raft.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { messageFromWire } from '../../../../server/node/codec/message-codec.js';
-import type { AppendRequest, Entry, Message } from '../../../../server/raft/types.js';
-import { encodeAppendFrame as encodePieces, readAppendFrame } from '../../../../server/rpc/peer/append-frame.js';
-import { messagesFrom } from '../../../../server/rpc/peer/peer-frames.js';
-import { message } from '../../node/arbitraries.js';
-import { damaged, safeNumber } from '../../storage/wire-arbitraries.js';
-import { runs } from '../../../harness/seed.js';
+import { messageFromWire } from '../../../../server/node/codec/message-codec.ts';
+import type { AppendRequest, Entry, Message } from '../../../../server/raft/types.ts';
+import { encodeAppendFrame as encodePieces, readAppendFrame } from '../../../../server/rpc/peer/append-frame.ts';
+import { messagesFrom } from '../../../../server/rpc/peer/peer-frames.ts';
+import { message } from '../../node/arbitraries.ts';
+import { damaged, safeNumber } from '../../storage/wire-arbitraries.ts';
+import { runs } from '../../../harness/seed.ts';
 
 const isAppend = (any: Message): any is AppendRequest => any.type === 'appendRequest';
 const append = fc

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { ExitDetector } from '../../../../server/rpc/peer/exit-detector.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { ExitDetector } from '../../../../server/rpc/peer/exit-detector.ts';
 
 /** A detector with two incoming streams and a closed outgoing one. Each probe adds its timeout to `seen.probes`. */
 async function connected(onConnection: (socket: Socket) => void = (socket) => socket.resume()) {

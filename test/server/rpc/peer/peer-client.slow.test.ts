@@ -1,10 +1,10 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { fetchDescription } from '../../../../server/rpc/peer/describe.js';
-import { freePort } from '../../../harness/ports.js';
-import { fetchState } from '../../../../server/rpc/peer/state-fetch.js';
-import { hello } from '../../../../server/rpc/peer/peer-frames.js';
-import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../../harness/silent-addresses.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
+import { fetchDescription } from '../../../../server/rpc/peer/describe.ts';
+import { freePort } from '../../../harness/ports.ts';
+import { fetchState } from '../../../../server/rpc/peer/state-fetch.ts';
+import { hello } from '../../../../server/rpc/peer/peer-frames.ts';
+import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../../harness/silent-addresses.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
 
 it('a call to a peer fails at the connect deadline and closes its socket', async () => {
   const ports = [await portThatDropsPackets(), await portThatStaysSilent()];

@@ -1,15 +1,15 @@
 /** Peer messages survive encoding and decoding unchanged. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { PeerFrame, StateCheckPurpose } from '@quorate/proto/quorate/internal/peer.js';
-import type { ForwardRefusal, PeerMessage } from '../../../../server/node/ports.js';
-import { message } from '../../node/arbitraries.js';
+import { PeerFrame, StateCheckPurpose } from '../../../../proto/gen/quorate/internal/peer.ts';
+import type { ForwardRefusal, PeerMessage } from '../../../../server/node/ports.ts';
+import { message } from '../../node/arbitraries.ts';
 import {
   encodeFrames as encodePieces,
   channelOf,
   messagesFrom,
   estimateMessageBytes,
-} from '../../../../server/rpc/peer/peer-frames.js';
+} from '../../../../server/rpc/peer/peer-frames.ts';
 
 const safe = fc.maxSafeNat();
 const id = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });

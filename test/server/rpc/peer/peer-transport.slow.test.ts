@@ -1,18 +1,18 @@
 /** Peer transports that connect to each other over loopback. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { ClusterEvent } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { ClusterEvent } from '../../../../proto/gen/quorate/v1/diagnosis.ts';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
-import { FEATURE_LEVEL } from '../../../../server/lib/feature-level.js';
-import type { Logger } from '../../../../server/lib/logger.js';
-import { PeerStatsTable } from '../../../../server/stats/peer-stats.js';
-import type { PeerMessage } from '../../../../server/node/ports.js';
-import type { Entry, Message } from '../../../../server/raft/types.js';
-import { freePort } from '../../../harness/ports.js';
-import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
-import { nextSlice } from '../../../../server/rpc/call/time-slices.js';
-import { grpcServer } from '../server-under-test.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.ts';
+import { FEATURE_LEVEL } from '../../../../server/lib/feature-level.ts';
+import type { Logger } from '../../../../server/lib/logger.ts';
+import { PeerStatsTable } from '../../../../server/stats/peer-stats.ts';
+import type { PeerMessage } from '../../../../server/node/ports.ts';
+import type { Entry, Message } from '../../../../server/raft/types.ts';
+import { freePort } from '../../../harness/ports.ts';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.ts';
+import { nextSlice } from '../../../../server/rpc/call/time-slices.ts';
+import { grpcServer } from '../server-under-test.ts';
 
 interface Peer {
   readonly transport: GrpcPeerTransport;

@@ -1,14 +1,14 @@
 /** Peer connections over TLS. For each certificate problem, both members log the reason. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { createConfig } from '../../../../server/config/config.js';
-import type { OptionName } from '../../../../server/config/config-options.js';
-import { type Clock, systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl, type Scheme } from '../../../../server/lib/endpoint-url.js';
-import type { Logger } from '../../../../server/lib/logger.js';
-import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
-import { Certificates } from '../../../../server/tls/certificates.js';
-import { Authority, type IssueOptions, type Issued } from '../../../harness/certificates.js';
-import { grpcServer as serverUnderTest } from '../server-under-test.js';
+import { createConfig } from '../../../../server/config/config.ts';
+import type { OptionName } from '../../../../server/config/config-options.ts';
+import { type Clock, systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl, type Scheme } from '../../../../server/lib/endpoint-url.ts';
+import type { Logger } from '../../../../server/lib/logger.ts';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.ts';
+import { Certificates } from '../../../../server/tls/certificates.ts';
+import { Authority, type IssueOptions, type Issued } from '../../../harness/certificates.ts';
+import { grpcServer as serverUnderTest } from '../server-under-test.ts';
 
 let authority: Authority;
 let other: Authority;

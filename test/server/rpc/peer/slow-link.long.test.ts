@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
-import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
-import { FaultProxy } from '../../../harness/fault-proxy.js';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.ts';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.ts';
+import { FaultProxy } from '../../../harness/fault-proxy.ts';
 
 async function listening(memberId: bigint, peers: ReadonlyMap<bigint, readonly string[]>): Promise<GrpcPeerTransport> {
   const deps = { identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)], peers };

@@ -1,12 +1,12 @@
 /** FetchState: which senders may download a member's state, and how each side handles a disconnect. */
 import { afterEach, expect, it } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { hello } from '../../../../server/rpc/peer/peer-frames.js';
-import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
-import { fetchState } from '../../../../server/rpc/peer/state-fetch.js';
-import { grpcServer } from '../server-under-test.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { hello } from '../../../../server/rpc/peer/peer-frames.ts';
+import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.ts';
+import { fetchState } from '../../../../server/rpc/peer/state-fetch.ts';
+import { grpcServer } from '../server-under-test.ts';
 
 const CLUSTER = 7n;
 let leader: GrpcPeerTransport | undefined;

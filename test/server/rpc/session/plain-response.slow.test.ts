@@ -1,16 +1,16 @@
 /** The hand-written reply encoder produces the same bytes as the generated code. */
-import { RangeResponse } from '@quorate/proto/etcd/kv.js';
-import { type Replies, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
+import { RangeResponse } from '../../../../proto/gen/etcd/kv.ts';
+import { type Replies, ServerFrame } from '../../../../proto/gen/quorate/v1/session.ts';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { putToWire, rangeToWire } from '../../../../server/rpc/kv/kv-response.js';
-import { isPlainRange } from '../../../../server/rpc/session/plain-response.js';
+import { putToWire, rangeToWire } from '../../../../server/rpc/kv/kv-response.ts';
+import { isPlainRange } from '../../../../server/rpc/session/plain-response.ts';
 import {
   responseField,
   type FramedReply,
   largeReplyFrame,
   repliesFrame,
-} from '../../../../server/rpc/session/session-frames.js';
+} from '../../../../server/rpc/session/session-frames.ts';
 
 const number = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const id = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });

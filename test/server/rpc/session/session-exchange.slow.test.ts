@@ -5,24 +5,24 @@ import {
   DeleteRangeRequest,
   type RangeRequest_SortOrder,
   TxnRequest,
-} from '@quorate/proto/etcd/kv.js';
-import { ClientFrame, type Request } from '@quorate/proto/quorate/v1/session.js';
+} from '../../../../proto/gen/etcd/kv.ts';
+import { ClientFrame, type Request } from '../../../../proto/gen/quorate/v1/session.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { CallStats } from '../../../../server/stats/call-stats.js';
-import { encodeLargeRange } from '../../../../server/rpc/kv/large-response.js';
-import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
-import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.js';
-import { MemberSessions } from '../../../../server/rpc/session/session-service.js';
-import type { KeyValue } from '../../../../server/state/model/result.js';
-import { VirtualClock } from '../../node/virtual-clock.js';
-import { NO_GRANTS } from '../fake-grants.js';
-import { FakeLeases } from '../fake-leases.js';
-import { FakeMember, header } from '../fake-member.js';
-import { FakeSessions, LEADERSHIP, sessionInfo } from '../fake-sessions.js';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { CallStats } from '../../../../server/stats/call-stats.ts';
+import { encodeLargeRange } from '../../../../server/rpc/kv/large-response.ts';
+import { encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import { LongCalls } from '../../../../server/rpc/call/long-calls.ts';
+import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.ts';
+import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.ts';
+import { MemberSessions } from '../../../../server/rpc/session/session-service.ts';
+import type { KeyValue } from '../../../../server/state/model/result.ts';
+import { VirtualClock } from '../../node/virtual-clock.ts';
+import { NO_GRANTS } from '../fake-grants.ts';
+import { FakeLeases } from '../fake-leases.ts';
+import { FakeMember, header } from '../fake-member.ts';
+import { FakeSessions, LEADERSHIP, sessionInfo } from '../fake-sessions.ts';
 import {
   type Asked,
   formatFailure,
@@ -32,7 +32,7 @@ import {
   reading,
   request,
   requestsFrame,
-} from '../session-client.js';
+} from '../session-client.ts';
 
 let clock: VirtualClock;
 let member: FakeMember;

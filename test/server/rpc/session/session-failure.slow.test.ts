@@ -1,8 +1,8 @@
-import { Outcome } from '@quorate/proto/quorate/v1/session.js';
+import { Outcome } from '../../../../proto/gen/quorate/v1/session.ts';
 import { describe, expect, it } from 'vitest';
-import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
-import { wireErrors } from '../../../../server/rpc/call/errors.js';
-import { toSessionFailure } from '../../../../server/rpc/session/session-failure.js';
+import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { wireErrors } from '../../../../server/rpc/call/errors.ts';
+import { toSessionFailure } from '../../../../server/rpc/session/session-failure.ts';
 
 function codesOf(outcome: Outcome): string[] {
   return Object.entries(wireErrors)

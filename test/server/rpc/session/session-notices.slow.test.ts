@@ -1,11 +1,11 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { RangeResponse } from '@quorate/proto/etcd/kv.js';
-import { HeapAccount } from '../../../../server/lib/heap-account.js';
-import { SessionNotices } from '../../../../server/rpc/session/session-notices.js';
-import type { PendingReply } from '../../../../server/rpc/session/session-replies.js';
-import { NOBODY } from '../../../../server/state/model/caller.js';
-import { NodeCluster } from '../../node/node-cluster.js';
-import { acquire, release } from '../../state/grant-commands.js';
+import { RangeResponse } from '../../../../proto/gen/etcd/kv.ts';
+import { HeapAccount } from '../../../../server/lib/heap-account.ts';
+import { SessionNotices } from '../../../../server/rpc/session/session-notices.ts';
+import type { PendingReply } from '../../../../server/rpc/session/session-replies.ts';
+import { NOBODY } from '../../../../server/state/model/caller.ts';
+import { NodeCluster } from '../../node/node-cluster.ts';
+import { acquire, release } from '../../state/grant-commands.ts';
 
 /** Starts a member on which request `a` holds the lock `n`, and request `b` waits for it. */
 async function start() {

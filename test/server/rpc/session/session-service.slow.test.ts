@@ -1,12 +1,12 @@
 /** Sessions over gRPC on a real member: exactly-once writes across reconnects, backpressure, and shutdown. */
 import type { Client } from '@grpc/grpc-js';
-import { TxnRequest } from '@quorate/proto/etcd/kv.js';
-import { Reply } from '@quorate/proto/quorate/v1/session.js';
+import { TxnRequest } from '../../../../proto/gen/etcd/kv.ts';
+import { Reply } from '../../../../proto/gen/quorate/v1/session.ts';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.js';
-import { type Asked, formatFailure, GrpcClient, MemoryClient, putting, reading, request } from '../session-client.js';
-import { serveMember, type ServedMember } from '../served-member.js';
+import { encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.ts';
+import { type Asked, formatFailure, GrpcClient, MemoryClient, putting, reading, request } from '../session-client.ts';
+import { serveMember, type ServedMember } from '../served-member.ts';
 
 let member: ServedMember;
 let client: Client;

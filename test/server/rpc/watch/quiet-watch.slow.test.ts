@@ -1,8 +1,8 @@
 /** Watches on keys that rarely change. The Kubernetes API server keeps one for each kind of object. */
-import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { WatchCreateRequest, WatchRequest, WatchResponse } from '../../../../proto/gen/etcd/watch.ts';
 import { expect, it } from 'vitest';
-import { connect, type Revision } from '../../../../client/index.js';
-import { startServer, TestClock } from '../../../../server/index.js';
+import { connect, type Revision } from '../../../../client/index.ts';
+import { startServer, TestClock } from '../../../../server/index.ts';
 
 const STEP_MS = 10_000;
 /** Every five minutes the API server compacts what was there five minutes ago. */

@@ -1,10 +1,10 @@
-import { WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { WatchResponse } from '../../../../proto/gen/etcd/watch.ts';
 import { describe, expect, it } from 'vitest';
-import type { Message } from '../../../../server/rpc/framing/message-bundle.js';
-import { WatchEncoder } from '../../../../server/rpc/watch/watch-response.js';
-import type { WatchBatch, WatchOutput } from '../../../../server/member/member.js';
-import type { Event } from '../../../../server/state/model/result.js';
-import { spec } from '../../watch/hub-kit.js';
+import type { Message } from '../../../../server/rpc/framing/message-bundle.ts';
+import { WatchEncoder } from '../../../../server/rpc/watch/watch-response.ts';
+import type { WatchBatch, WatchOutput } from '../../../../server/member/member.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
+import { spec } from '../../watch/hub-kit.ts';
 
 const kv = (main: number, value: string) => {
   return { key: 'k', value, createRevision: 2, modRevision: main, version: main - 1, lease: 0n };

@@ -1,10 +1,10 @@
 import type { Client } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { systemClock } from '../../../../server/lib/clock.js';
-import { compact, del, put, txn } from '../../node/requests.js';
-import type { Member } from '../../../../server/member/member.js';
-import { serveMember, type ServedMember, type ServedOptions } from '../served-member.js';
-import { inWords, WatchClient } from '../watch-client.js';
+import { systemClock } from '../../../../server/lib/clock.ts';
+import { compact, del, put, txn } from '../../node/requests.ts';
+import type { Member } from '../../../../server/member/member.ts';
+import { serveMember, type ServedMember, type ServedOptions } from '../served-member.ts';
+import { inWords, WatchClient } from '../watch-client.ts';
 
 let served: ServedMember;
 

@@ -1,9 +1,9 @@
 /** Tests that changes to users and roles follow etcd's rules and error codes. */
 import { describe, expect, it } from 'vitest';
-import type { AuthChange } from '../../../../server/state/model/command.js';
-import { NAME_LENGTH_MAX, PERMISSION_KEY_BYTES_MAX } from '../../../../server/state/auth/auth-limits.js';
-import type { AuthRecord, Right } from '../../../../server/state/model/auth-records.js';
-import { AuthTable } from '../../../../server/state/auth/auth-table.js';
+import type { AuthChange } from '../../../../server/state/model/command.ts';
+import { NAME_LENGTH_MAX, PERMISSION_KEY_BYTES_MAX } from '../../../../server/state/auth/auth-limits.ts';
+import type { AuthRecord, Right } from '../../../../server/state/model/auth-records.ts';
+import { AuthTable } from '../../../../server/state/auth/auth-table.ts';
 
 const enable: AuthChange = { kind: 'enable', tokenKey: 'key' };
 const addUser = (name: string, password = 'hash'): AuthChange => ({ kind: 'addUser', name, password });

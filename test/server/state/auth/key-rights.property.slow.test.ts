@@ -1,9 +1,9 @@
 /** Compares the merged permission ranges of KeyRights with a brute-force check of every key. */
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Permission, Right } from '../../../../server/state/model/auth-records.js';
-import { KeyRights } from '../../../../server/state/auth/key-rights.js';
-import type { KeyRange } from '../../../../server/state/model/key-range.js';
+import type { Permission, Right } from '../../../../server/state/model/auth-records.ts';
+import { KeyRights } from '../../../../server/state/auth/key-rights.ts';
+import type { KeyRange } from '../../../../server/state/model/key-range.ts';
 
 /** The test's key space is every key of up to two of these letters. Ranges begin and end on such keys only. */
 const LETTERS = ['a', 'b', 'c'];

@@ -1,16 +1,16 @@
 /** Tests expiring locks in the state machine, in cluster time. */
 import { describe, expect, it } from 'vitest';
-import { DURATION_MS_MAX } from '../../../../common/lock-duration.js';
-import { withReserve } from '../../../../server/lib/owners.js';
-import { levelOf } from '../../../../server/state/command-level.js';
-import { EXPIRE_NAMES_TARGET, EXPIRING_LOCKS_MAX } from '../../../../server/state/grant/grant-limits.js';
-import { GrantTable } from '../../../../server/state/grant/grant-table.js';
-import type { Command, GrantAcquireCommand } from '../../../../server/state/model/command.js';
-import { isExpiring, withLostExtensions } from '../../../../server/state/model/grant-entry.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.js';
-import { clusterTime, grant } from '../commands.js';
-import { acquire, lockNames } from '../grant-commands.js';
+import { DURATION_MS_MAX } from '../../../../common/lock-duration.ts';
+import { withReserve } from '../../../../server/lib/owners.ts';
+import { levelOf } from '../../../../server/state/command-level.ts';
+import { EXPIRE_NAMES_TARGET, EXPIRING_LOCKS_MAX } from '../../../../server/state/grant/grant-limits.ts';
+import { GrantTable } from '../../../../server/state/grant/grant-table.ts';
+import type { Command, GrantAcquireCommand } from '../../../../server/state/model/command.ts';
+import { isExpiring, withLostExtensions } from '../../../../server/state/model/grant-entry.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.ts';
+import { clusterTime, grant } from '../commands.ts';
+import { acquire, lockNames } from '../grant-commands.ts';
 
 const TERM = 3;
 const tryLock = (attempt: string, rest: Partial<GrantAcquireCommand> = {}) =>

@@ -1,11 +1,11 @@
 /** Tests the two guards for writes: the compare that a grant is still held, and the fence that rejects older tokens. */
 import { describe, expect, it } from 'vitest';
-import type { Compare, TxnOp } from '../../../../server/state/model/command.js';
-import type { Applied } from '../../../../server/state/model/result.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { codeOfApplied } from '../../../harness/error-codes.js';
-import { acquire } from '../grant-commands.js';
-import { del, expire, grant, put, range, revoke, txn } from '../commands.js';
+import type { Compare, TxnOp } from '../../../../server/state/model/command.ts';
+import type { Applied } from '../../../../server/state/model/result.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { codeOfApplied } from '../../../harness/error-codes.ts';
+import { acquire } from '../grant-commands.ts';
+import { del, expire, grant, put, range, revoke, txn } from '../commands.ts';
 
 const TERM = 3;
 

@@ -5,16 +5,16 @@
  */
 import { deepStrictEqual, ok } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
-import { type Random, seededRandom } from '../../../../server/lib/random.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import type { GrantEntry, AcquireRequest } from '../../../../server/state/model/grant-entry.js';
-import { GrantTable } from '../../../../server/state/grant/grant-table.js';
-import type { Applied, StateWrite } from '../../../../server/state/model/result.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.js';
-import { clusterTime, expire, grant, revoke } from '../commands.js';
-import { GrantModel, type ModelRequest, plain } from '../../../verification/checkers/grant-model.js';
-import { firstSeed, runs } from '../../../harness/seed.js';
+import { type Random, seededRandom } from '../../../../server/lib/random.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import type { GrantEntry, AcquireRequest } from '../../../../server/state/model/grant-entry.ts';
+import { GrantTable } from '../../../../server/state/grant/grant-table.ts';
+import type { Applied, StateWrite } from '../../../../server/state/model/result.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.ts';
+import { clusterTime, expire, grant, revoke } from '../commands.ts';
+import { GrantModel, type ModelRequest, plain } from '../../../verification/checkers/grant-model.ts';
+import { firstSeed, runs } from '../../../harness/seed.ts';
 
 const RUNS = runs({ always: 100, nightly: 1_000 });
 const FIRST_SEED = firstSeed();

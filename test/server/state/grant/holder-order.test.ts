@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { AcquireRequest } from '../../../../server/state/model/grant-entry.js';
-import { GrantQueue } from '../../../../server/state/grant/grant-queue.js';
+import type { AcquireRequest } from '../../../../server/state/model/grant-entry.ts';
+import { GrantQueue } from '../../../../server/state/grant/grant-queue.ts';
 
 const request: AcquireRequest = {
   attempt: '',

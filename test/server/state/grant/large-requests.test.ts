@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { expire, grant } from '../commands.js';
-import { acquire, lockNames, release } from '../grant-commands.js';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { expire, grant } from '../commands.ts';
+import { acquire, lockNames, release } from '../grant-commands.ts';
 
 const TERM = 3;
 const names = lockNames(128);

@@ -1,8 +1,8 @@
 /** Tests that when several leases expire in one log entry, no lock is granted to a waiter on one of them. */
 import { expect, it } from 'vitest';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { clusterTime, expire, grant } from '../commands.js';
-import { acquire } from '../grant-commands.js';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { clusterTime, expire, grant } from '../commands.ts';
+import { acquire } from '../grant-commands.ts';
 
 const TERM = 3;
 

@@ -1,8 +1,8 @@
 /** Tests how long a lost grant blocks other clients, in cluster time. */
 import { expect, it } from 'vitest';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { clusterTime, grant } from '../commands.js';
-import { acquire } from '../grant-commands.js';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { clusterTime, grant } from '../commands.ts';
+import { acquire } from '../grant-commands.ts';
 
 const TERM = 3;
 

@@ -2,11 +2,11 @@
  * Bounds the work of a log entry that frees many lock names at once. It counts queue checks instead of measuring time.
  */
 import { afterAll, expect, it } from 'vitest';
-import type { GrantEntry, NewRequest } from '../../../../server/state/model/grant-entry.js';
-import { ENTRIES_PER_LEASE_MAX, NAMES_PER_ENTRY_MAX } from '../../../../server/state/grant/grant-limits.js';
-import { GrantQueue } from '../../../../server/state/grant/grant-queue.js';
-import { GrantTable } from '../../../../server/state/grant/grant-table.js';
-import { acquire } from '../grant-commands.js';
+import type { GrantEntry, NewRequest } from '../../../../server/state/model/grant-entry.ts';
+import { ENTRIES_PER_LEASE_MAX, NAMES_PER_ENTRY_MAX } from '../../../../server/state/grant/grant-limits.ts';
+import { GrantQueue } from '../../../../server/state/grant/grant-queue.ts';
+import { GrantTable } from '../../../../server/state/grant/grant-table.ts';
+import { acquire } from '../grant-commands.ts';
 
 const HOLDER = 1n;
 const WAITER = 2n;

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { decodeCommand, encodeCommand } from '../../../../server/node/codec/command-codec.js';
-import { growthOf } from '../../../../server/state/command-growth.js';
-import { levelOf } from '../../../../server/state/command-level.js';
-import { MEMBER } from '../../../../server/state/model/caller.js';
-import type { AuthChange, Command, ReleaseOp } from '../../../../server/state/model/command.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { del, grant, put, txn } from '../commands.js';
-import { acquire, release } from '../grant-commands.js';
+import { decodeCommand, encodeCommand } from '../../../../server/node/codec/command-codec.ts';
+import { growthOf } from '../../../../server/state/command-growth.ts';
+import { levelOf } from '../../../../server/state/command-level.ts';
+import { MEMBER } from '../../../../server/state/model/caller.ts';
+import type { AuthChange, Command, ReleaseOp } from '../../../../server/state/model/command.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { del, grant, put, txn } from '../commands.ts';
+import { acquire, release } from '../grant-commands.ts';
 
 const releaseOp = (attempt: string, key = 'n'): ReleaseOp => ({ kind: 'release', key, attempt });
 const holders = ({ grants }: StateMachine) => grants.queue('n')?.granted.map(({ attempt, token }) => [attempt, token]);

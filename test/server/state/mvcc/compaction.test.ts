@@ -1,13 +1,13 @@
 /** Tests physical compaction: which versions it removes, which ones pins protect, and how the work is sliced. */
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { Compaction } from '../../../../server/state/mvcc/compaction.js';
-import { storedBytes } from '../../../../server/state/mvcc/revision.js';
-import { RevisionWriter } from '../../../../server/state/mvcc/revision-writer.js';
-import { Store } from '../../../../server/state/mvcc/store.js';
-import type { PendingRange } from '../../../../server/state/model/result.js';
-import { compact, del, put, range, txn } from '../commands.js';
-import { keyOf, MachineOnDisk, opened } from '../machine-on-disk.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { Compaction } from '../../../../server/state/mvcc/compaction.ts';
+import { storedBytes } from '../../../../server/state/mvcc/revision.ts';
+import { RevisionWriter } from '../../../../server/state/mvcc/revision-writer.ts';
+import { Store } from '../../../../server/state/mvcc/store.ts';
+import type { PendingRange } from '../../../../server/state/model/result.ts';
+import { compact, del, put, range, txn } from '../commands.ts';
+import { keyOf, MachineOnDisk, opened } from '../machine-on-disk.ts';
 
 function onDisk(real: MachineOnDisk): string[] {
   return real.records().map(({ revision, kv }) => `${kv.key}@${keyOf(revision)}`);

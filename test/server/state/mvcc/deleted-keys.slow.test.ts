@@ -1,10 +1,10 @@
 /** Deleted keys stay in memory until they are compacted, but must not slow down the operations on their range. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { RangeQuery } from '../../../../server/state/model/command.js';
-import { KeyHistory } from '../../../../server/state/mvcc/key-history.js';
-import { RECENT_DELETIONS } from '../../../../server/state/mvcc/recent-deletions.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { del, put, range, txn } from '../commands.js';
+import type { RangeQuery } from '../../../../server/state/model/command.ts';
+import { KeyHistory } from '../../../../server/state/mvcc/key-history.ts';
+import { RECENT_DELETIONS } from '../../../../server/state/mvcc/recent-deletions.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { del, put, range, txn } from '../commands.ts';
 
 const DELETED = 5 * RECENT_DELETIONS;
 const keyOf = (n: number): string => `outbox/${String(n).padStart(6, '0')}`;

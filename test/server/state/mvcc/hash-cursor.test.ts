@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import type { RevisionRecord } from '../../../../server/state/mvcc/revision.js';
-import { compact, del, put } from '../commands.js';
-import { MachineOnDisk, opened } from '../machine-on-disk.js';
+import type { RevisionRecord } from '../../../../server/state/mvcc/revision.ts';
+import { compact, del, put } from '../commands.ts';
+import { MachineOnDisk, opened } from '../machine-on-disk.ts';
 
 function machine(): MachineOnDisk {
   const real = new MachineOnDisk();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { compact, del, put, txn } from '../commands.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { compact, del, put, txn } from '../commands.ts';
 
 function gainsOf(machine: StateMachine) {
   const profile = machine.openHistoryProfile();

@@ -1,11 +1,11 @@
 /** Compares KeyHistory with a plain list of writes, and checks the compaction rule on a worked example. */
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { KeyHistory, STRIDE } from '../../../../server/state/mvcc/key-history.js';
-import { storedBytes } from '../../../../server/state/mvcc/revision.js';
-import { tombstone } from '../../../../server/state/mvcc/revision-writer.js';
-import type { KeyValue, Revision } from '../../../../server/state/model/result.js';
-import { firstSeed } from '../../../harness/seed.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { KeyHistory, STRIDE } from '../../../../server/state/mvcc/key-history.ts';
+import { storedBytes } from '../../../../server/state/mvcc/revision.ts';
+import { tombstone } from '../../../../server/state/mvcc/revision-writer.ts';
+import type { KeyValue, Revision } from '../../../../server/state/model/result.ts';
+import { firstSeed } from '../../../harness/seed.ts';
 
 const SEED = firstSeed();
 

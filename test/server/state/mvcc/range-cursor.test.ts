@@ -1,9 +1,9 @@
 /** Tests range reads: sorting, limits, fetching of old values, and pins. */
 import { describe, expect, it } from 'vitest';
-import type { RangeQuery } from '../../../../server/state/model/command.js';
-import type { RangeCursor } from '../../../../server/state/mvcc/range-cursor.js';
-import { compact, del, put, range } from '../commands.js';
-import { MachineOnDisk, opened } from '../machine-on-disk.js';
+import type { RangeQuery } from '../../../../server/state/model/command.ts';
+import type { RangeCursor } from '../../../../server/state/mvcc/range-cursor.ts';
+import { compact, del, put, range } from '../commands.ts';
+import { MachineOnDisk, opened } from '../machine-on-disk.ts';
 
 const ALL = ['\0', '\0'] as const;
 

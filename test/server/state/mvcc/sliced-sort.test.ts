@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { SlicedSort } from '../../../../server/state/mvcc/sliced-sort.js';
-import { firstSeed } from '../../../harness/seed.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { SlicedSort } from '../../../../server/state/mvcc/sliced-sort.ts';
+import { firstSeed } from '../../../harness/seed.ts';
 
 const SEED = firstSeed();
 

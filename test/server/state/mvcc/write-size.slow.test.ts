@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../../../../server/state/model/write-limits.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { codeOfApplied } from '../../../harness/error-codes.js';
-import { del, put, txn } from '../commands.js';
+import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../../../../server/state/model/write-limits.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { codeOfApplied } from '../../../harness/error-codes.ts';
+import { del, put, txn } from '../commands.ts';
 
 const delEverything = del('\0', '\0');
 

@@ -1,12 +1,12 @@
 /** Tests that records round-trip, and that keys sort in numeric order. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import * as codec from '../../../../server/storage/codec/codec.js';
-import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.js';
-import * as keys from '../../../../server/storage/codec/keys.js';
-import { frameRecord, isIntact, openRecord, RECORD_BYTES_MAX } from '../../../../server/storage/codec/record.js';
-import { StorageCorruptionError } from '../../../../server/storage/storage-errors.js';
-import { expiringEntry, grantEntry } from '../../node/arbitraries.js';
+import * as codec from '../../../../server/storage/codec/codec.ts';
+import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.ts';
+import * as keys from '../../../../server/storage/codec/keys.ts';
+import { frameRecord, isIntact, openRecord, RECORD_BYTES_MAX } from '../../../../server/storage/codec/record.ts';
+import { StorageCorruptionError } from '../../../../server/storage/storage-errors.ts';
+import { expiringEntry, grantEntry } from '../../node/arbitraries.ts';
 
 const number = fc.maxSafeNat();
 const id = fc.bigInt({ min: 1n, max: 0xffff_ffff_ffff_ffffn });

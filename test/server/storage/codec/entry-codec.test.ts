@@ -1,13 +1,13 @@
 /** Tests that the hand-written log entry codec matches the generated protobuf code, on valid and invalid input. */
-import * as wire from '@quorate/proto/quorate/internal/raft.js';
+import * as wire from '../../../../proto/gen/quorate/internal/raft.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { WireReader } from '../../../../server/lib/wire-reader.js';
-import { WireWriter } from '../../../../server/lib/wire-writer.js';
-import type { Entry } from '../../../../server/raft/types.js';
-import { decodeStored } from '../../../../server/storage/codec/codec.js';
-import { decodeEntry, entrySize, readEntry, writeEntry } from '../../../../server/storage/codec/entry-codec.js';
-import { damaged, safeNumber } from '../wire-arbitraries.js';
+import { WireReader } from '../../../../server/lib/wire-reader.ts';
+import { WireWriter } from '../../../../server/lib/wire-writer.ts';
+import type { Entry } from '../../../../server/raft/types.ts';
+import { decodeStored } from '../../../../server/storage/codec/codec.ts';
+import { decodeEntry, entrySize, readEntry, writeEntry } from '../../../../server/storage/codec/entry-codec.ts';
+import { damaged, safeNumber } from '../wire-arbitraries.ts';
 
 const id = fc.bigInt({ min: 1n, max: 0xffff_ffff_ffff_ffffn });
 const data = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array));

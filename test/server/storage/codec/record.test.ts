@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { CRC_BYTES, isIntact, sealRecord } from '../../../../server/storage/codec/record.js';
+import { CRC_BYTES, isIntact, sealRecord } from '../../../../server/storage/codec/record.ts';
 
 test('sealRecord computes the same CRC-32 as earlier releases, for any payload length', () => {
   const subkey = Buffer.from('subkey');

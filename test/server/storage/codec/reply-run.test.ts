@@ -1,10 +1,10 @@
 /** Tests that run-length encoded replies are restored individually, for any batching and any acknowledgments. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { SessionOutcome, StateWrite } from '../../../../server/state/model/result.js';
-import { SessionTable } from '../../../../server/state/session/session-table.js';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import { applied, dumpState, entries, hard, openStore, putRevision, SYNC } from '../member-kit.js';
+import type { SessionOutcome, StateWrite } from '../../../../server/state/model/result.ts';
+import { SessionTable } from '../../../../server/state/session/session-table.ts';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { applied, dumpState, entries, hard, openStore, putRevision, SYNC } from '../member-kit.ts';
 
 const plain: SessionOutcome = { ok: true, result: { kind: 'put', prevKv: undefined } };
 const otherwise: SessionOutcome = { ok: false, code: 'LEASE_NOT_FOUND', detail: 'lease 7' };

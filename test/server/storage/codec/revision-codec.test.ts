@@ -1,12 +1,12 @@
 /** Tests that the hand-written revision codec matches the generated protobuf code. */
-import { DeleteCause as CauseCode, StoredKeyValue } from '@quorate/proto/quorate/internal/storage.js';
+import { DeleteCause as CauseCode, StoredKeyValue } from '../../../../proto/gen/quorate/internal/storage.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { WireWriter } from '../../../../server/lib/wire-writer.js';
-import type { DeleteCause, PutRevision } from '../../../../server/state/model/result.js';
-import { decodeRevision, revisionSizeMax, writeRevision } from '../../../../server/storage/codec/revision-codec.js';
-import { tombstone } from '../member-kit.js';
-import { safeNumber } from '../wire-arbitraries.js';
+import { WireWriter } from '../../../../server/lib/wire-writer.ts';
+import type { DeleteCause, PutRevision } from '../../../../server/state/model/result.ts';
+import { decodeRevision, revisionSizeMax, writeRevision } from '../../../../server/storage/codec/revision-codec.ts';
+import { tombstone } from '../member-kit.ts';
+import { safeNumber } from '../wire-arbitraries.ts';
 
 const causeCodes: Readonly<Record<DeleteCause, CauseCode>> = {
   delete: CauseCode.DELETE,

@@ -1,12 +1,12 @@
 /** Tests that session records round-trip, so that a retried write gets the same reply after a restart. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { ErrorCode } from '../../../../server/lib/quorate-error.js';
-import type { SessionResult, KeyValue, SessionReply, TxnOpResult } from '../../../../server/state/model/result.js';
-import { WINDOW_REPLIES } from '../../../../server/state/session/session-limits.js';
-import { REPLY_SLOTS } from '../../../../server/storage/codec/keys.js';
-import * as codec from '../../../../server/storage/codec/session-codec.js';
-import { range } from '../../node/arbitraries.js';
+import type { ErrorCode } from '../../../../server/lib/quorate-error.ts';
+import type { SessionResult, KeyValue, SessionReply, TxnOpResult } from '../../../../server/state/model/result.ts';
+import { WINDOW_REPLIES } from '../../../../server/state/session/session-limits.ts';
+import { REPLY_SLOTS } from '../../../../server/storage/codec/keys.ts';
+import * as codec from '../../../../server/storage/codec/session-codec.ts';
+import { range } from '../../node/arbitraries.ts';
 
 const number = fc.oneof(fc.nat(9), fc.maxSafeNat());
 const byteString = fc.uint8Array({ maxLength: 9 }).map((bytes) => Buffer.from(bytes).toString('latin1'));

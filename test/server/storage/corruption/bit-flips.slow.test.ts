@@ -6,10 +6,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { EngineError } from '../../../../server/storage/engine/engine.js';
-import { firstSeed, runs } from '../../../harness/seed.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { ENGINES } from '../member-kit.js';
+import { EngineError } from '../../../../server/storage/engine/engine.ts';
+import { firstSeed, runs } from '../../../harness/seed.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { ENGINES } from '../member-kit.ts';
 import {
   contentsOf,
   copyOf,
@@ -18,7 +18,7 @@ import {
   isRefusal,
   makeMembers,
   startOn,
-} from './corrupt-member.js';
+} from './corrupt-member.ts';
 
 const TRIALS = runs({ always: 20, nightly: 1000 });
 /** Evaluated once, because `firstSeed` may return a different seed on each call. */

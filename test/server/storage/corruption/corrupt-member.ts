@@ -2,20 +2,20 @@
 import { createHash } from 'node:crypto';
 import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { connect } from '../../../../client/index.js';
-import { createConfig, type ServerConfig } from '../../../../server/config/config.js';
-import { FatalError } from '../../../../server/host/exit-codes.js';
-import { startFailure } from '../../../../server/wiring/exit-mapping.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { rebuildState } from '../../../../server/node/apply/rebuild.js';
-import type { HardState } from '../../../../server/raft/types.js';
-import { startServer } from '../../../../server/server.js';
-import { openDataDirectory } from '../../../../server/storage/data-dir/data-directory.js';
-import { createEngine, type ProductionEngine } from '../../../../server/storage/choose-engine.js';
-import { openMemberStore } from '../../../../server/storage/open-member-store.js';
-import { pick } from '../../../../testing/virtual/draws.js';
-import { copyRunning } from '../../../harness/running-copy.js';
-import { allChunks } from '../member-kit.js';
+import { connect } from '../../../../client/index.ts';
+import { createConfig, type ServerConfig } from '../../../../server/config/config.ts';
+import { FatalError } from '../../../../server/host/exit-codes.ts';
+import { startFailure } from '../../../../server/wiring/exit-mapping.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { rebuildState } from '../../../../server/node/apply/rebuild.ts';
+import type { HardState } from '../../../../server/raft/types.ts';
+import { startServer } from '../../../../server/server.ts';
+import { openDataDirectory } from '../../../../server/storage/data-dir/data-directory.ts';
+import { createEngine, type ProductionEngine } from '../../../../server/storage/choose-engine.ts';
+import { openMemberStore } from '../../../../server/storage/open-member-store.ts';
+import { pick } from '../../../../testing/virtual/draws.ts';
+import { copyRunning } from '../../../harness/running-copy.ts';
+import { allChunks } from '../member-kit.ts';
 
 /** A summary of the data that a member loads at startup. Corruption must never silently reduce it. */
 export interface LoadedSummary {

@@ -1,14 +1,14 @@
 /** Tests that a new cluster's first revision exceeds those of older clusters, and stays valid with any clock. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { TOKENS_PER_GRANT_MAX } from '../../../../server/state/grant/grant-limits.js';
+import { TOKENS_PER_GRANT_MAX } from '../../../../server/state/grant/grant-limits.ts';
 import {
   datedDisk,
   firstNumberOf,
   firstRevisionOf,
   type BootstrapDisks,
-} from '../../../../server/storage/data-dir/bootstrap-disks.js';
-import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.js';
+} from '../../../../server/storage/data-dir/bootstrap-disks.ts';
+import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.ts';
 
 const bootstrapDisks = (...disks: readonly string[]): BootstrapDisks =>
   new Map(disks.map((disk, place) => [BigInt(place), disk]));

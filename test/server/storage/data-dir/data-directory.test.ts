@@ -3,9 +3,9 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { holdsMember, openDataDirectory } from '../../../../server/storage/data-dir/data-directory.js';
-import { readIdentity, writeIdentity, MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
-import { failureOf } from '../member-kit.js';
+import { holdsMember, openDataDirectory } from '../../../../server/storage/data-dir/data-directory.ts';
+import { readIdentity, writeIdentity, MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
+import { failureOf } from '../member-kit.ts';
 
 let root: string;
 

@@ -2,8 +2,8 @@ import { mkdir, mkdtemp, readdir, realpath, rm, symlink, writeFile } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openDataDirectory } from '../../../../server/storage/data-dir/data-directory.js';
-import { deleteFormerData, setDataAside } from '../../../../server/storage/data-dir/former-data.js';
+import { openDataDirectory } from '../../../../server/storage/data-dir/data-directory.ts';
+import { deleteFormerData, setDataAside } from '../../../../server/storage/data-dir/former-data.ts';
 
 let folder = '';
 beforeEach(async () => {

@@ -2,11 +2,11 @@
  * Tests that GuardedEngine never closes a binding with calls in flight, calls it only while open, and maps its errors.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { EngineBinding } from '../../../../server/storage/engine/engine-binding.js';
-import { EngineError, type KeyRange } from '../../../../server/storage/engine/engine.js';
-import { GuardedEngine } from '../../../../server/storage/engine/guarded-engine.js';
-import { expectCode, put } from '../../engines/engine.contract.js';
-import { failureOf, SYNC } from '../member-kit.js';
+import type { EngineBinding } from '../../../../server/storage/engine/engine-binding.ts';
+import { EngineError, type KeyRange } from '../../../../server/storage/engine/engine.ts';
+import { GuardedEngine } from '../../../../server/storage/engine/guarded-engine.ts';
+import { expectCode, put } from '../../engines/engine.contract.ts';
+import { failureOf, SYNC } from '../member-kit.ts';
 
 const ALL: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };
 const KEY = Buffer.from('k');

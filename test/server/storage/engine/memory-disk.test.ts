@@ -1,10 +1,10 @@
 /** Tests that the simulated disk loses only the data that a real disk may lose. */
 import { describe, expect, test } from 'vitest';
-import { EngineError } from '../../../../server/storage/engine/engine.js';
-import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import { contents, del, expectCode, put } from '../../engines/engine.contract.js';
-import { NO_SYNC, SYNC } from '../member-kit.js';
+import { EngineError } from '../../../../server/storage/engine/engine.ts';
+import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { contents, del, expectCode, put } from '../../engines/engine.contract.ts';
+import { NO_SYNC, SYNC } from '../member-kit.ts';
 
 async function opened(engine: MemoryEngine): Promise<MemoryEngine> {
   await engine.open();

@@ -1,11 +1,11 @@
 /** Tests that the cleaner deletes a range, and compacts it only if enough was deleted. */
 import { expect, test } from 'vitest';
-import { everyKey } from '../../../../server/storage/codec/keys.js';
-import type { KeyRange } from '../../../../server/storage/engine/engine.js';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import { RangeCleaner } from '../../../../server/storage/engine/range-cleaner.js';
-import { drain } from '../../engines/engine.contract.js';
-import { SYNC } from '../member-kit.js';
+import { everyKey } from '../../../../server/storage/codec/keys.ts';
+import type { KeyRange } from '../../../../server/storage/engine/engine.ts';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { RangeCleaner } from '../../../../server/storage/engine/range-cleaner.ts';
+import { drain } from '../../engines/engine.contract.ts';
+import { SYNC } from '../member-kit.ts';
 
 class CountingEngine extends MemoryEngine {
   compactions = 0;

@@ -3,8 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import { RocksdbEngine } from '../../../../server/storage/engine/rocksdb-engine.js';
-import { needsRocksdb } from '../../../harness/rocksdb.js';
+import { RocksdbEngine } from '../../../../server/storage/engine/rocksdb-engine.ts';
+import { needsRocksdb } from '../../../harness/rocksdb.ts';
 
 type Done = (error?: Error) => void;
 

@@ -1,8 +1,8 @@
 /** Tests the repair of a WAL on a model of the disk, because real files cannot show what a power loss would keep. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import * as manifests from '../../../../server/storage/engine/files/manifest.js';
-import { WalRepair, type WalRepairDeps } from '../../../../server/storage/engine/files/wal-repair.js';
+import * as manifests from '../../../../server/storage/engine/files/manifest.ts';
+import { WalRepair, type WalRepairDeps } from '../../../../server/storage/engine/files/wal-repair.ts';
 
 type Manifest = manifests.Manifest;
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { EngineError } from '../../../../server/storage/engine/engine.js';
-import { WritePipeline } from '../../../../server/storage/engine/write-pipeline.js';
+import { EngineError } from '../../../../server/storage/engine/engine.ts';
+import { WritePipeline } from '../../../../server/storage/engine/write-pipeline.ts';
 
 function staged(): { readonly writes: WritePipeline; readonly begun: PromiseWithResolvers<void>[] } {
   const begun: PromiseWithResolvers<void>[] = [];

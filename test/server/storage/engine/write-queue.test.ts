@@ -1,8 +1,8 @@
 /** Tests the write queue: one write in flight, group commit, and no batch durable without the earlier ones. */
 import { describe, expect, test } from 'vitest';
-import { EngineError, engineLimits, type EngineOp } from '../../../../server/storage/engine/engine.js';
-import { WriteQueue } from '../../../../server/storage/engine/write-queue.js';
-import { failureOf } from '../member-kit.js';
+import { EngineError, engineLimits, type EngineOp } from '../../../../server/storage/engine/engine.ts';
+import { WriteQueue } from '../../../../server/storage/engine/write-queue.ts';
+import { failureOf } from '../member-kit.ts';
 
 interface Write {
   /** The key names of each batch. */

@@ -1,18 +1,18 @@
 /** Helpers that build backup files from buckets, restore them, and load the resulting state. */
-import { rebuildState } from '../../../../server/node/apply/rebuild.js';
-import { LAST_RESERVED } from '../../../../server/state/model/caller.js';
-import { LeasedKeys } from '../../../../server/state/lease/leased-keys.js';
-import type { StateMachine } from '../../../../server/state/state-machine.js';
-import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import { boltFileOf, type Slices } from '../../../../server/storage/etcd-snapshot/bolt-file.js';
-import type { LeafElement } from '../../../../server/storage/etcd-snapshot/bolt-page.js';
-import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.js';
-import type { RestoredState } from '../../../../server/storage/etcd-snapshot/restored-state.js';
-import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
-import type { MemberStore } from '../../../../server/storage/member-store.js';
-import { restoreMember } from '../../../../server/backup/restore-member.js';
-import { CLUSTER, MEMBER, MEMBERS, openStore } from '../member-kit.js';
+import { rebuildState } from '../../../../server/node/apply/rebuild.ts';
+import { LAST_RESERVED } from '../../../../server/state/model/caller.ts';
+import { LeasedKeys } from '../../../../server/state/lease/leased-keys.ts';
+import type { StateMachine } from '../../../../server/state/state-machine.ts';
+import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { boltFileOf, type Slices } from '../../../../server/storage/etcd-snapshot/bolt-file.ts';
+import type { LeafElement } from '../../../../server/storage/etcd-snapshot/bolt-page.ts';
+import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.ts';
+import type { RestoredState } from '../../../../server/storage/etcd-snapshot/restored-state.ts';
+import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
+import type { MemberStore } from '../../../../server/storage/member-store.ts';
+import { restoreMember } from '../../../../server/backup/restore-member.ts';
+import { CLUSTER, MEMBER, MEMBERS, openStore } from '../member-kit.ts';
 
 export type Buckets = Readonly<Record<string, readonly LeafElement[]>>;
 

@@ -1,19 +1,19 @@
 /** Tests that a backup at any point of a random history restores the member's state, even during a compaction. */
 import { expect, it } from 'vitest';
-import { FEATURE_LEVEL, FLOOR_LEVEL } from '../../../../server/lib/feature-level.js';
-import { Requests } from '../../../../server/member/requests.js';
-import { levelOf } from '../../../../server/state/command-level.js';
-import type { Command, TxnOp } from '../../../../server/state/model/command.js';
-import type { StateMachine } from '../../../../server/state/state-machine.js';
-import type { MemberStore } from '../../../../server/storage/member-store.js';
-import { type Random, seededRandom } from '../../../../server/lib/random.js';
-import { firstSeed, runs } from '../../../harness/seed.js';
-import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
-import { compact, del, getAll, put, txn } from '../../node/requests.js';
-import { grant, range } from '../../state/commands.js';
-import { acquire, lockNames, release } from '../../state/grant-commands.js';
-import { opened } from '../../state/machine-on-disk.js';
-import { readerOf, restoredFrom } from './backup-kit.js';
+import { FEATURE_LEVEL, FLOOR_LEVEL } from '../../../../server/lib/feature-level.ts';
+import { Requests } from '../../../../server/member/requests.ts';
+import { levelOf } from '../../../../server/state/command-level.ts';
+import type { Command, TxnOp } from '../../../../server/state/model/command.ts';
+import type { StateMachine } from '../../../../server/state/state-machine.ts';
+import type { MemberStore } from '../../../../server/storage/member-store.ts';
+import { type Random, seededRandom } from '../../../../server/lib/random.ts';
+import { firstSeed, runs } from '../../../harness/seed.ts';
+import { NodeCluster, type RunningMember } from '../../node/node-cluster.ts';
+import { compact, del, getAll, put, txn } from '../../node/requests.ts';
+import { grant, range } from '../../state/commands.ts';
+import { acquire, lockNames, release } from '../../state/grant-commands.ts';
+import { opened } from '../../state/machine-on-disk.ts';
+import { readerOf, restoredFrom } from './backup-kit.ts';
 
 const HISTORIES = runs({ always: 10, nightly: 3_000 });
 const STEPS = 120;

@@ -1,8 +1,8 @@
 /** Tests the bbolt writer. test/compatibility/conformance/backup.long.test.ts restores whole backups with a real etcd. */
 import { expect, it } from 'vitest';
-import { boltFileOf, type Slices } from '../../../../server/storage/etcd-snapshot/bolt-file.js';
-import { revisionElement, settingElement } from '../../../../server/storage/etcd-snapshot/etcd-records.js';
-import { number64 } from '../../../../server/storage/etcd-snapshot/etcd-records.js';
+import { boltFileOf, type Slices } from '../../../../server/storage/etcd-snapshot/bolt-file.ts';
+import { revisionElement, settingElement } from '../../../../server/storage/etcd-snapshot/etcd-records.ts';
+import { number64 } from '../../../../server/storage/etcd-snapshot/etcd-records.ts';
 
 async function fileOf(slices: () => Slices): Promise<Buffer> {
   const spare: Buffer[] = [];

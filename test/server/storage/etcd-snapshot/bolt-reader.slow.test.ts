@@ -1,9 +1,9 @@
 /** Tests that the bbolt reader returns what was written, and rejects corrupt files with a BackupError. */
 import { describe, expect, it } from 'vitest';
-import { number64 } from '../../../../server/storage/etcd-snapshot/etcd-records.js';
-import { BackupError } from '../../../../server/storage/storage-errors.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { fileOf, readerOf } from './backup-kit.js';
+import { number64 } from '../../../../server/storage/etcd-snapshot/etcd-records.ts';
+import { BackupError } from '../../../../server/storage/storage-errors.ts';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { fileOf, readerOf } from './backup-kit.ts';
 
 const entries = Array.from({ length: 1_000 }, (_, number) => ({
   key: number64(number),

@@ -7,11 +7,11 @@ import {
   revisionElement,
   revisionFrom,
   revisionKey,
-} from '../../../../server/storage/etcd-snapshot/etcd-records.js';
-import { WireWriter } from '../../../../server/lib/wire-writer.js';
-import type { StoredRevision } from '../../../../server/storage/member-store.js';
-import { CRC_BYTES } from '../../../../server/storage/codec/record.js';
-import { revisionSizeMax, writeRevision } from '../../../../server/storage/codec/revision-codec.js';
+} from '../../../../server/storage/etcd-snapshot/etcd-records.ts';
+import { WireWriter } from '../../../../server/lib/wire-writer.ts';
+import type { StoredRevision } from '../../../../server/storage/member-store.ts';
+import { CRC_BYTES } from '../../../../server/storage/codec/record.ts';
+import { revisionSizeMax, writeRevision } from '../../../../server/storage/codec/revision-codec.ts';
 
 const revision = { main: 300, sub: 2 };
 const kv = { key: 'a\xff', value: 'v'.repeat(200), createRevision: 7, modRevision: 300, version: 3, lease: -5n };

@@ -1,22 +1,22 @@
 /** Tests the initial state of a cluster that is restored from a backup. */
 import { describe, expect, it, vi } from 'vitest';
-import type { StateMachine } from '../../../../server/state/state-machine.js';
-import { compactedSubkey, stateKey, stateTable, tableOf } from '../../../../server/storage/codec/keys.js';
-import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.js';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.js';
-import type { LeafElement } from '../../../../server/storage/etcd-snapshot/bolt-page.js';
+import type { StateMachine } from '../../../../server/state/state-machine.ts';
+import { compactedSubkey, stateKey, stateTable, tableOf } from '../../../../server/storage/codec/keys.ts';
+import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.ts';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.ts';
+import type { LeafElement } from '../../../../server/storage/etcd-snapshot/bolt-page.ts';
 import {
   leaseElement,
   revisionElement,
   revisionKey,
   settingElement,
-} from '../../../../server/storage/etcd-snapshot/etcd-records.js';
-import { appliedElement, ownElement } from '../../../../server/storage/etcd-snapshot/own-state.js';
-import { RESTORED_RECORDS_MAX } from '../../../../server/storage/etcd-snapshot/restored-state.js';
-import { range } from '../../state/commands.js';
-import { applied, kv } from '../member-kit.js';
-import { backupOf, restoredFrom } from './backup-kit.js';
+} from '../../../../server/storage/etcd-snapshot/etcd-records.ts';
+import { appliedElement, ownElement } from '../../../../server/storage/etcd-snapshot/own-state.ts';
+import { RESTORED_RECORDS_MAX } from '../../../../server/storage/etcd-snapshot/restored-state.ts';
+import { range } from '../../state/commands.ts';
+import { applied, kv } from '../member-kit.ts';
+import { backupOf, restoredFrom } from './backup-kit.ts';
 
 const put = (main: number, key: string): LeafElement =>
   revisionElement({ revision: { main, sub: 0 }, tombstone: false, kv: kv(key, 'v', main) });

@@ -3,10 +3,10 @@
  * them.
  */
 import { describe, expect, test } from 'vitest';
-import type { Entry, HardState } from '../../../../server/raft/types.js';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
-import type { LoadedMember, MemberStore } from '../../../../server/storage/member-store.js';
+import type { Entry, HardState } from '../../../../server/raft/types.ts';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
+import type { LoadedMember, MemberStore } from '../../../../server/storage/member-store.ts';
 import {
   allChunks,
   dumpMember,
@@ -19,7 +19,7 @@ import {
   putRevision,
   stateUpTo,
   SYNC,
-} from '../member-kit.js';
+} from '../member-kit.ts';
 
 /** Returns the leader's store, with 40 entries of term 3. */
 async function leader(): Promise<MemberStore> {

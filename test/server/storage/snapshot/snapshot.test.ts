@@ -1,19 +1,19 @@
 /** Tests that a snapshot is transferred intact or rejected, and that it is installed atomically. */
 import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { NAME_LENGTH_MAX } from '../../../../server/state/auth/auth-limits.js';
-import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
-import { stateRange } from '../../../../server/storage/codec/keys.js';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import type { MemberStore } from '../../../../server/storage/member-store.js';
+import { NAME_LENGTH_MAX } from '../../../../server/state/auth/auth-limits.ts';
+import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
+import { stateRange } from '../../../../server/storage/codec/keys.ts';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import type { MemberStore } from '../../../../server/storage/member-store.ts';
 import {
   CHUNK_BYTES_MAX,
   CHUNK_BYTES_TARGET,
   frameChunk,
   openChunk,
-} from '../../../../server/storage/snapshot/snapshot-frame.js';
-import { SnapshotError } from '../../../../server/storage/storage-errors.js';
-import { encodeSnapshotHeader } from '../../../../server/storage/codec/codec.js';
+} from '../../../../server/storage/snapshot/snapshot-frame.ts';
+import { SnapshotError } from '../../../../server/storage/storage-errors.ts';
+import { encodeSnapshotHeader } from '../../../../server/storage/codec/codec.ts';
 import {
   allChunks,
   applied,
@@ -32,7 +32,7 @@ import {
   sessionReply,
   stateUpTo,
   SYNC,
-} from '../member-kit.js';
+} from '../member-kit.ts';
 
 interface Side {
   engine: MemoryEngine;

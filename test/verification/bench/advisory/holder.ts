@@ -1,8 +1,8 @@
 /** A process that holds locks, and works on its parent's requests. Running this file is the child process. */
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
-import { RemoteProcess, serve } from '../../../harness/remote-process.js';
-import { type Addresses, type Form, type Hold, type HoldOptions, type Locker, openLocker } from './lockers.js';
+import { RemoteProcess, serve } from '../../../harness/remote-process.ts';
+import { type Addresses, type Form, type Hold, type HoldOptions, type Locker, openLocker } from './lockers.ts';
 
 export interface Increments {
   readonly callers: number;
@@ -27,11 +27,13 @@ export type Holder = RemoteProcess<Request>;
 /** Starts holder processes, and kills them together. */
 export class Holders {
   readonly #running = new Set<Holder>();
+  readonly addresses: Addresses;
+  readonly interruption: AbortSignal;
 
-  constructor(
-    readonly addresses: Addresses,
-    readonly interruption: AbortSignal,
-  ) {}
+  constructor(addresses: Addresses, interruption: AbortSignal) {
+    this.addresses = addresses;
+    this.interruption = interruption;
+  }
 
   async start(form: Form, options: HoldOptions = {}): Promise<Holder> {
     this.interruption.throwIfAborted();
@@ -62,8 +64,6 @@ async function increment(locker: Locker, { callers, accounts, seconds }: Increme
 }
 
 function serveHolder(): void {
-  // tsx enables source maps, which would make each stack trace more expensive than in an application.
-  process.setSourceMapsEnabled(false);
   let locker: Locker;
   const held = new Map<number, { readonly hold: Hold; readonly balance: number }>();
 

@@ -1,8 +1,8 @@
 /** The same work on a table of accounts, protected by advisory locks or by Quorate's locks. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type * as Quorate from '@quorate/client';
+import type * as Quorate from 'quorate';
 import { Pool, type PoolClient, type PoolConfig } from 'pg';
-import { TTL_SECONDS } from '../contender.js';
+import { TTL_SECONDS } from '../contender.ts';
 
 /** `advisory` has a connection for each held lock, and `shared` one connection for all locks of a process. */
 export const FORMS = ['advisory', 'shared', 'quorate'] as const;

@@ -1,10 +1,10 @@
 /** Measures what many simultaneous holds cost. Each reads a balance, waits for all others, and then writes. */
 import { readFile } from 'node:fs/promises';
-import { settleTimeoutMs, until } from '../../../harness/cluster.js';
-import { invalidResult } from '../lineup.js';
-import type { Holder } from './holder.js';
-import { type Form, FORMS, LONG_HOLDS, openLocker } from './lockers.js';
-import { assertNoLostUpdate, formatCount, formatSpread, resetAccounts, type Row, type Testbed } from './testbed.js';
+import { settleTimeoutMs, until } from '../../../harness/cluster.ts';
+import { invalidResult } from '../lineup.ts';
+import type { Holder } from './holder.ts';
+import { type Form, FORMS, LONG_HOLDS, openLocker } from './lockers.ts';
+import { assertNoLostUpdate, formatCount, formatSpread, resetAccounts, type Row, type Testbed } from './testbed.ts';
 
 const PROCESSES = 2;
 const HELD_ACCOUNTS = Array.from({ length: LONG_HOLDS }, (_, account) => account);

@@ -1,16 +1,16 @@
 /** The `advisory` benchmark: Quorate's locks and PostgreSQL's advisory locks protect the same rows of one database. */
-import { postgresFenceSql } from '../../../../client/integrations/fence/postgres-functions.js';
-import { markdownTable } from '../../../../scripts/markdown-table.js';
-import { startDatabase } from '../../../client/integrations/fence/databases.js';
-import type { Schedule } from '../compare.js';
-import type { Contender } from '../contender.js';
-import { startCluster, withContenders } from '../lineup.js';
-import { Holders } from './holder.js';
-import { type Form, FORMS, LONG_HOLDS, openPool } from './lockers.js';
-import { measureLongHolds } from './long-holds.js';
-import { measureShortTransactions } from './short-transactions.js';
-import { measureTakeovers } from './takeover.js';
-import type { Row, Testbed } from './testbed.js';
+import { postgresFenceSql } from '../../../../client/integrations/fence/postgres-functions.ts';
+import { markdownTable } from '../../../../scripts/markdown-table.ts';
+import { startDatabase } from '../../../client/integrations/fence/databases.ts';
+import type { Schedule } from '../compare.ts';
+import type { Contender } from '../contender.ts';
+import { startCluster, withContenders } from '../lineup.ts';
+import { Holders } from './holder.ts';
+import { type Form, FORMS, LONG_HOLDS, openPool } from './lockers.ts';
+import { measureLongHolds } from './long-holds.ts';
+import { measureShortTransactions } from './short-transactions.ts';
+import { measureTakeovers } from './takeover.ts';
+import type { Row, Testbed } from './testbed.ts';
 
 /** PostgreSQL syncs each commit, as Quorate does, and has room for one connection per hold. */
 const POSTGRES_ARGS = ['-c', 'fsync=on', '-c', `max_connections=${LONG_HOLDS + 100}`];

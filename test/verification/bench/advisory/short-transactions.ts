@@ -1,8 +1,8 @@
 /** Measures the rate of short transactions that each take a lock. */
-import type { Schedule } from '../compare.js';
-import type { Holder } from './holder.js';
-import { ACCOUNTS, assertNoLostUpdate, formatCount, formatSpread, resetAccounts } from './testbed.js';
-import type { Row, Testbed } from './testbed.js';
+import type { Schedule } from '../compare.ts';
+import type { Holder } from './holder.ts';
+import { ACCOUNTS, assertNoLostUpdate, formatCount, formatSpread, resetAccounts } from './testbed.ts';
+import type { Row, Testbed } from './testbed.ts';
 
 interface Load {
   readonly title: string;

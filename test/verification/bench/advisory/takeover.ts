@@ -1,10 +1,10 @@
 /** Measures the time from a holder's failure until a waiting successor has committed a write. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { TTL_SECONDS } from '../contender.js';
-import { invalidResult } from '../lineup.js';
-import type { Holder } from './holder.js';
-import { type Form, FORMS, type HoldOptions, type Locker, openLocker, readBalance } from './lockers.js';
-import { formatCount, formatSpread, resetAccounts, type Row, type Testbed } from './testbed.js';
+import { TTL_SECONDS } from '../contender.ts';
+import { invalidResult } from '../lineup.ts';
+import type { Holder } from './holder.ts';
+import { type Form, FORMS, type HoldOptions, type Locker, openLocker, readBalance } from './lockers.ts';
+import { formatCount, formatSpread, resetAccounts, type Row, type Testbed } from './testbed.ts';
 
 const LIMIT_MS = 5_000;
 /** A successor that has waited for this long counts as blocked. */

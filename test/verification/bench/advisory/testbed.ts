@@ -1,10 +1,10 @@
 /** The servers, the table of accounts and the result type of the `advisory` benchmark. */
 import type { Pool } from 'pg';
-import { spreadOf } from '../../../integration/e2e/figures.js';
-import type { Contender } from '../contender.js';
-import { invalidResult } from '../lineup.js';
-import type { Holders } from './holder.js';
-import type { Form } from './lockers.js';
+import { spreadOf } from '../../../integration/e2e/figures.ts';
+import type { Contender } from '../contender.ts';
+import { invalidResult } from '../lineup.ts';
+import type { Holders } from './holder.ts';
+import type { Form } from './lockers.ts';
 
 export const ACCOUNTS = 1_000;
 

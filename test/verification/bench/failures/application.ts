@@ -1,12 +1,12 @@
 /** The SDK clients of one route, with default options. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Client } from '@quorate/client';
-import { settleTimeoutMs, until } from '../../../harness/cluster.js';
-import { KEEPALIVE_MS } from '../../../harness/held-locks.js';
-import { importSdk } from '../clients.js';
-import { GROUP_SIZE, Observation, PROBE_KEY, type Progress } from './observation.js';
-import type { Route, RouteName } from './selection.js';
-import type { Testbed } from './testbed.js';
+import type { Client } from 'quorate';
+import { settleTimeoutMs, until } from '../../../harness/cluster.ts';
+import { KEEPALIVE_MS } from '../../../harness/held-locks.ts';
+import { importSdk } from '../clients.ts';
+import { GROUP_SIZE, Observation, PROBE_KEY, type Progress } from './observation.ts';
+import type { Route, RouteName } from './selection.ts';
+import type { Testbed } from './testbed.ts';
 
 /** The pause between two writes, and the time for which a contender holds the lock. */
 export const PAUSE_MS = 100;
@@ -23,12 +23,14 @@ export class Application {
   readonly observation = new Observation();
   readonly #contended: readonly ContendedLock[];
   #isPinning = false;
+  readonly name: RouteName;
+  readonly route: Route;
+  readonly testbed: Testbed;
 
-  constructor(
-    readonly name: RouteName,
-    readonly route: Route,
-    readonly testbed: Testbed,
-  ) {
+  constructor(name: RouteName, route: Route, testbed: Testbed) {
+    this.name = name;
+    this.route = route;
+    this.testbed = testbed;
     testbed.defer(() => (this.observation.isOver = true));
     this.#contended = Array.from({ length: GROUP_SIZE }, (_, index) => ({
       name: `${name}/contended/${index}`,

@@ -1,13 +1,13 @@
 /** The `disconnect` benchmark: whether live holders with `releaseOnDisconnect` keep their locks when a member crashes. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { countLost, type Holder, KEEPALIVE_MS } from '../../../harness/held-locks.js';
-import { importSdk } from '../clients.js';
-import { verdict } from '../report.js';
-import { PAUSE_MS, SILENT } from './application.js';
-import { Observation } from './observation.js';
-import { openRoute } from './routes.js';
-import type { Role, RouteName, Selection } from './selection.js';
-import { Testbed } from './testbed.js';
+import { countLost, type Holder, KEEPALIVE_MS } from '../../../harness/held-locks.ts';
+import { importSdk } from '../clients.ts';
+import { verdict } from '../report.ts';
+import { PAUSE_MS, SILENT } from './application.ts';
+import { Observation } from './observation.ts';
+import { openRoute } from './routes.ts';
+import type { Role, RouteName, Selection } from './selection.ts';
+import { Testbed } from './testbed.ts';
 
 interface Settings {
   readonly clients: number;

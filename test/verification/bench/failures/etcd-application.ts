@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { type ClusterMember, until } from '../../../harness/cluster.js';
-import { KEEPALIVE_MS } from '../../../harness/held-locks.js';
-import { TTL_SECONDS } from '../contender.js';
-import { GROUP_SIZE, Observation, PROBE_KEY } from './observation.js';
-import type { Route } from './selection.js';
-import { addressOf, type Testbed } from './testbed.js';
+import { type ClusterMember, until } from '../../../harness/cluster.ts';
+import { KEEPALIVE_MS } from '../../../harness/held-locks.ts';
+import { TTL_SECONDS } from '../contender.ts';
+import { GROUP_SIZE, Observation, PROBE_KEY } from './observation.ts';
+import type { Route } from './selection.ts';
+import { addressOf, type Testbed } from './testbed.ts';
 
 /** Shorter than etcdctl's defaults. gRPC for Go raises the ping interval to its minimum of 10 s. */
 const FLAGS = ['--keepalive-time=1s', '--keepalive-timeout=1s', '--write-out=json'];

@@ -1,7 +1,7 @@
 /** The ways in which one member fails. Each fault lasts until the cluster ends. */
-import { type ClusterMember, until } from '../../../harness/cluster.js';
-import { dropPackets } from './network.js';
-import { addressOf, type Testbed } from './testbed.js';
+import { type ClusterMember, until } from '../../../harness/cluster.ts';
+import { dropPackets } from './network.ts';
+import { addressOf, type Testbed } from './testbed.ts';
 
 export const FAULT_NAMES = [
   'killed',

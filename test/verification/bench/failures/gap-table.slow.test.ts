@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { lineOf, type Row, type Sample, verdictOf } from './gap-table.js';
-import { type Gap, Progress } from './observation.js';
+import { lineOf, type Row, type Sample, verdictOf } from './gap-table.ts';
+import { type Gap, Progress } from './observation.ts';
 
 const gap = (ms: number, isPinned = true): Gap => ({ ms, isPinned, isOpen: false });
 

@@ -1,9 +1,9 @@
 /** Formats the rows of the `failures` benchmark, and compares them with the targets. */
-import { spreadOf } from '../../../integration/e2e/figures.js';
-import { verdict } from '../report.js';
-import type { Fault } from './faults.js';
-import { ACTIVITIES, type Activity, type Gap } from './observation.js';
-import type { Role, RouteName, Subject } from './selection.js';
+import { spreadOf } from '../../../integration/e2e/figures.ts';
+import { verdict } from '../report.ts';
+import type { Fault } from './faults.ts';
+import { ACTIVITIES, type Activity, type Gap } from './observation.ts';
+import type { Role, RouteName, Subject } from './selection.ts';
 
 /** The result of one route in one round. */
 export interface Sample {

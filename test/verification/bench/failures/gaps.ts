@@ -2,20 +2,20 @@
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ClusterMember } from '../../../harness/cluster.js';
-import { monotonicMs } from '../../../harness/monotonic.js';
-import { RemoteProcess } from '../../../harness/remote-process.js';
-import type { Schedule } from '../compare.js';
-import { invalidResult } from '../lineup.js';
-import { Application } from './application.js';
-import { startEtcdClients } from './etcd-application.js';
-import { type Fault, inject } from './faults.js';
-import { HEADER, lineOf, type Row, type Sample, verdictOf } from './gap-table.js';
-import { type Activity, type Gap, GROUP_SIZE, type Observation } from './observation.js';
-import type { ProbeRequest } from './probe.js';
-import { openRoute } from './routes.js';
-import type { Role, Route, RouteName, Selection } from './selection.js';
-import { addressOf, Testbed } from './testbed.js';
+import type { ClusterMember } from '../../../harness/cluster.ts';
+import { monotonicMs } from '../../../harness/monotonic.ts';
+import { RemoteProcess } from '../../../harness/remote-process.ts';
+import type { Schedule } from '../compare.ts';
+import { invalidResult } from '../lineup.ts';
+import { Application } from './application.ts';
+import { startEtcdClients } from './etcd-application.ts';
+import { type Fault, inject } from './faults.ts';
+import { HEADER, lineOf, type Row, type Sample, verdictOf } from './gap-table.ts';
+import { type Activity, type Gap, GROUP_SIZE, type Observation } from './observation.ts';
+import type { ProbeRequest } from './probe.ts';
+import { openRoute } from './routes.ts';
+import type { Role, Route, RouteName, Selection } from './selection.ts';
+import { addressOf, Testbed } from './testbed.ts';
 
 /** The fault comes after a random part of this time, so that it has no fixed phase to heartbeats and renewals. */
 const JITTER_MS = 1_000;

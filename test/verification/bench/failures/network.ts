@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { isIsolated, missingRequirement, runIsolated } from '../../drills/pods/isolation.js';
+import { isIsolated, missingRequirement, runIsolated } from '../../drills/pods/isolation.ts';
 
 export const SERVICE_ADDRESS = '10.77.0.2';
 
@@ -15,8 +15,6 @@ export async function enterNamespaces(): Promise<void> {
   }
   // PID 1 of a namespace receives only the signals that it has handlers for.
   process.once('SIGINT', () => process.exit(130));
-  // tsx enables source maps, which would make the clients' errors more expensive than in an application.
-  process.setSourceMapsEnabled(false);
   await nft(
     'add table bridge faults',
     'add chain bridge faults cuts',

@@ -1,7 +1,7 @@
 /** Records the progress of clients, and computes their gaps. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { monotonicMs } from '../../../harness/monotonic.js';
-import { longestSilence } from '../../drills/silence.js';
+import { monotonicMs } from '../../../harness/monotonic.ts';
+import { longestSilence } from '../../drills/silence.ts';
 
 export const ACTIVITIES = ['writes', 'handovers', 'watches'] as const;
 export type Activity = (typeof ACTIVITIES)[number];
@@ -23,8 +23,11 @@ export interface Gap {
 /** The times at which one client made progress. */
 export class Progress {
   readonly #times: number[] = [];
+  readonly isPinned: boolean;
 
-  constructor(readonly isPinned: boolean) {}
+  constructor(isPinned: boolean) {
+    this.isPinned = isPinned;
+  }
 
   record(time = monotonicMs()): void {
     this.#times.push(time);

@@ -2,9 +2,9 @@
  * A child process that writes to the healthy members in turn, without waiting for responses. Its gap is the cluster's
  * own recovery. On the event loop of the measured clients, their load would lengthen that gap and so relax the targets.
  */
-import { MemberClient } from '../../../harness/cluster-client.js';
-import { serve } from '../../../harness/remote-process.js';
-import { PROBE_KEY, Progress } from './observation.js';
+import { MemberClient } from '../../../harness/cluster-client.ts';
+import { serve } from '../../../harness/remote-process.ts';
+import { PROBE_KEY, Progress } from './observation.ts';
 
 export type ProbeRequest =
   | {

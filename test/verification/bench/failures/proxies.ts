@@ -7,11 +7,11 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { until } from '../../../harness/cluster.js';
-import { freePort } from '../../../harness/ports.js';
-import type { RunningProcess } from '../../../harness/process.js';
-import type { Route } from './selection.js';
-import { CLIENT_PORT, type Testbed } from './testbed.js';
+import { until } from '../../../harness/cluster.ts';
+import { freePort } from '../../../harness/ports.ts';
+import type { RunningProcess } from '../../../harness/process.ts';
+import type { Route } from './selection.ts';
+import { CLIENT_PORT, type Testbed } from './testbed.ts';
 
 export const CONNECTIONS_MAX = 8_000;
 

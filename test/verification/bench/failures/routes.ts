@@ -1,8 +1,8 @@
 /** The ways in which clients reach the cluster. */
-import { balanceOver, SERVICE_ADDRESS } from './network.js';
-import { startHaproxy, startNginx } from './proxies.js';
-import type { Route, RouteName } from './selection.js';
-import { CLIENT_PORT, type Testbed } from './testbed.js';
+import { balanceOver, SERVICE_ADDRESS } from './network.ts';
+import { startHaproxy, startNginx } from './proxies.ts';
+import type { Route, RouteName } from './selection.ts';
+import { CLIENT_PORT, type Testbed } from './testbed.ts';
 
 export async function openRoute(name: RouteName, testbed: Testbed): Promise<Route> {
   const { addresses } = testbed;

@@ -1,6 +1,6 @@
 /** The dimensions of the failure benchmarks: the system, the failing member's role, and the clients' route. */
-import type { Program } from '../../../harness/etcd.js';
-import { THIS_CHECKOUT } from '../lineup.js';
+import type { Program } from '../../../harness/etcd.ts';
+import { THIS_CHECKOUT } from '../lineup.ts';
 
 export const ROUTE_NAMES = ['list', 'address', 'haproxy', 'nginx', 'haproxy-tcp'] as const;
 export type RouteName = (typeof ROUTE_NAMES)[number];

@@ -1,15 +1,15 @@
 /** A new cluster of three members with default timeouts, each in its own network namespace. */
 import { dirname, join } from 'node:path';
-import type { ConnectOptions } from '@quorate/client';
-import { Authority } from '../../../harness/certificates.js';
-import { type Cluster, type ClusterMember, withCluster } from '../../../harness/cluster.js';
-import type { MemberSpec } from '../../../harness/etcd.js';
-import { type RunningProcess, startProcess } from '../../../harness/process.js';
-import { secureArgs } from '../../../harness/secure-members.js';
-import { createNetwork, deleteNetwork } from '../../drills/pods/network.js';
-import { importSdk } from '../clients.js';
-import { dropPackets, SERVICE_ADDRESS } from './network.js';
-import type { Role, Subject } from './selection.js';
+import type { ConnectOptions } from 'quorate';
+import { Authority } from '../../../harness/certificates.ts';
+import { type Cluster, type ClusterMember, withCluster } from '../../../harness/cluster.ts';
+import type { MemberSpec } from '../../../harness/etcd.ts';
+import { type RunningProcess, startProcess } from '../../../harness/process.ts';
+import { secureArgs } from '../../../harness/secure-members.ts';
+import { createNetwork, deleteNetwork } from '../../drills/pods/network.ts';
+import { importSdk } from '../clients.ts';
+import { dropPackets, SERVICE_ADDRESS } from './network.ts';
+import type { Role, Subject } from './selection.ts';
 
 /** The port of the measured clients. The harness has a second port, which is always plaintext. */
 export const CLIENT_PORT = 2379;
@@ -24,12 +24,15 @@ export class Testbed {
   /** The TLS and login options that clients need. */
   security: Pick<ConnectOptions, 'tls'> & { readonly auth?: typeof ROOT } = {};
   readonly #cleanups: (() => unknown)[] = [];
+  readonly subject: Subject;
+  readonly cluster: Cluster;
+  readonly authority: Authority | undefined;
 
-  private constructor(
-    readonly subject: Subject,
-    readonly cluster: Cluster,
-    readonly authority: Authority | undefined,
-  ) {}
+  private constructor(subject: Subject, cluster: Cluster, authority: Authority | undefined) {
+    this.subject = subject;
+    this.cluster = cluster;
+    this.authority = authority;
+  }
 
   /** Runs `use` on a new cluster. With `isSecure`, the cluster has mutual TLS and authentication. */
   static async run<T>(subject: Subject, { isSecure = false }, use: (testbed: Testbed) => Promise<T>): Promise<T> {

@@ -2,9 +2,9 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import tls, { type ConnectionOptions } from 'node:tls';
-import { serve } from '../../../harness/remote-process.js';
-import { importSdk } from '../clients.js';
-import { type FleetTarget, type Instance, startInstance } from './instances.js';
+import { serve } from '../../../harness/remote-process.ts';
+import { importSdk } from '../clients.ts';
+import { type FleetTarget, type Instance, startInstance } from './instances.ts';
 
 export type ClientRequest =
   | { readonly kind: 'add'; readonly target: FleetTarget; readonly numbers: readonly number[] }
@@ -22,8 +22,6 @@ export interface ClientCounts {
   readonly bytes: number;
 }
 
-// tsx enables source maps, which would make the clients' errors more expensive than in an application.
-process.setSourceMapsEnabled(false);
 // `etcd3` sends an IP address as the TLS server name, which recent releases of Node.js refuse. Its login has no option for it.
 const { connect } = tls;
 Object.assign(tls, {

@@ -1,9 +1,9 @@
 /** Measures the CPU time and the memory that new and idle clients cost. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { cpuMicrosOf } from '../lineup.js';
-import { memoryOf } from '../memory.js';
-import type { ClientCounts } from './client-process.js';
-import type { Fleet } from './fleet.js';
+import { cpuMicrosOf } from '../lineup.ts';
+import { memoryOf } from '../memory.ts';
+import type { ClientCounts } from './client-process.ts';
+import type { Fleet } from './fleet.ts';
 
 /** A start includes the connections that a client opens in the background, up to its first keepalive. */
 const AFTER_START_MS = 4_000;

@@ -1,7 +1,7 @@
 /** The faults of the `fleet` benchmark. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ClusterMember, Leadership } from '../../../harness/cluster.js';
-import type { Fleet } from './fleet.js';
+import type { ClusterMember, Leadership } from '../../../harness/cluster.ts';
+import type { Fleet } from './fleet.ts';
 
 /** The time between one member's return and the next member's stop. */
 const ROLLING_PAUSE_MS = 2_000;

@@ -2,20 +2,20 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Authority } from '../../../harness/certificates.js';
-import { type Cluster, withCluster } from '../../../harness/cluster.js';
-import type { MemberSpec } from '../../../harness/etcd.js';
-import { freePort } from '../../../harness/ports.js';
-import type { RunningProcess } from '../../../harness/process.js';
-import { RemoteProcess } from '../../../harness/remote-process.js';
-import { secureArgs } from '../../../harness/secure-members.js';
-import { addUsers, USER } from '../auth.js';
-import { untilListening } from '../failures/proxies.js';
-import type { Subject } from '../failures/selection.js';
-import type { ClientCounts, ClientRequest } from './client-process.js';
-import { spawnHaproxy } from './haproxy.js';
-import type { FleetTarget } from './instances.js';
-import type { ProxyRequest } from './proxy-process.js';
+import { Authority } from '../../../harness/certificates.ts';
+import { type Cluster, withCluster } from '../../../harness/cluster.ts';
+import type { MemberSpec } from '../../../harness/etcd.ts';
+import { freePort } from '../../../harness/ports.ts';
+import type { RunningProcess } from '../../../harness/process.ts';
+import { RemoteProcess } from '../../../harness/remote-process.ts';
+import { secureArgs } from '../../../harness/secure-members.ts';
+import { addUsers, USER } from '../auth.ts';
+import { untilListening } from '../failures/proxies.ts';
+import type { Subject } from '../failures/selection.ts';
+import type { ClientCounts, ClientRequest } from './client-process.ts';
+import { spawnHaproxy } from './haproxy.ts';
+import type { FleetTarget } from './instances.ts';
+import type { ProxyRequest } from './proxy-process.ts';
 
 const PROCESSES = 4;
 /** The number of clients that a process starts at once. */
@@ -42,14 +42,24 @@ export class Fleet {
   readonly #processes: readonly RemoteProcess<ClientRequest>[];
   #proxy: RemoteProcess<ProxyRequest> | undefined;
   #haproxy: RunningProcess | undefined;
+  readonly settings: FleetSettings;
+  readonly cluster: Cluster;
+  private readonly target: FleetTarget;
+  private readonly proxyRequest: ProxyRequest;
+  private readonly folder: string;
 
   private constructor(
-    readonly settings: FleetSettings,
-    readonly cluster: Cluster,
-    private readonly target: FleetTarget,
-    private readonly proxyRequest: ProxyRequest,
-    private readonly folder: string,
+    settings: FleetSettings,
+    cluster: Cluster,
+    target: FleetTarget,
+    proxyRequest: ProxyRequest,
+    folder: string,
   ) {
+    this.settings = settings;
+    this.cluster = cluster;
+    this.target = target;
+    this.proxyRequest = proxyRequest;
+    this.folder = folder;
     const file = join(import.meta.dirname, 'client-process.ts');
     this.#processes = Array.from({ length: PROCESSES }, () => new RemoteProcess(file, settings.nodeArgs));
   }

@@ -4,9 +4,9 @@
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type RunningProcess, startProcess } from '../../../harness/process.js';
-import { CONNECTIONS_MAX } from '../failures/proxies.js';
-import type { ProxyRequest } from './proxy-process.js';
+import { type RunningProcess, startProcess } from '../../../harness/process.ts';
+import { CONNECTIONS_MAX } from '../failures/proxies.ts';
+import type { ProxyRequest } from './proxy-process.ts';
 
 export async function spawnHaproxy({ port, memberPorts }: ProxyRequest, folder: string): Promise<RunningProcess> {
   const file = join(folder, 'haproxy.cfg');

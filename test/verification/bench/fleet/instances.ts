@@ -1,8 +1,8 @@
 /** One instance of a fleet: a client that holds a lock and watches a key, with Quorate's SDK or with `etcd3`. */
 import { Etcd3, type IOptions } from 'etcd3';
-import { importSdk } from '../clients.js';
-import { SILENT } from '../failures/application.js';
-import type { Subject } from '../failures/selection.js';
+import { importSdk } from '../clients.ts';
+import { SILENT } from '../failures/application.ts';
+import type { Subject } from '../failures/selection.ts';
 
 /** The prefix for which the clients' user has permissions. */
 const PREFIX = 'bench/';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { serve } from '../../../harness/remote-process.js';
+import { serve } from '../../../harness/remote-process.ts';
 
 export interface ProxyRequest {
   readonly kind: 'restart';

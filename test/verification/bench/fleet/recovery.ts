@@ -1,11 +1,11 @@
 /** Measures how a fleet recovers from a fault. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { MemberClient } from '../../../harness/cluster-client.js';
-import { type Cluster, settleTimeoutMs, until } from '../../../harness/cluster.js';
-import type { Txn } from '../../checkers/operation.js';
-import { type Fault, FAULTS, type Injected } from './faults.js';
-import type { Fleet } from './fleet.js';
-import { WATCHED_KEY } from './instances.js';
+import type { MemberClient } from '../../../harness/cluster-client.ts';
+import { type Cluster, settleTimeoutMs, until } from '../../../harness/cluster.ts';
+import type { Txn } from '../../checkers/operation.ts';
+import { type Fault, FAULTS, type Injected } from './faults.ts';
+import type { Fleet } from './fleet.ts';
+import { WATCHED_KEY } from './instances.ts';
 
 const RECOVERY_MS_MAX = 40_000;
 const POLL_MS = 100;

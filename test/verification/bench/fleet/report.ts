@@ -1,8 +1,8 @@
 /** Formats the results of the `fleet` benchmark, and compares them with its targets. */
-import { verdict } from '../report.js';
-import type { Cost } from './cost.js';
-import type { Fault } from './faults.js';
-import { type Recovery, recoveryMsMax } from './recovery.js';
+import { verdict } from '../report.ts';
+import type { Cost } from './cost.ts';
+import type { Fault } from './faults.ts';
+import { type Recovery, recoveryMsMax } from './recovery.ts';
 
 const CPU_RATIO_MAX = 1.5;
 const KILL_MS_MAX = 4_000;

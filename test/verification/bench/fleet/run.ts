@@ -1,11 +1,11 @@
 /** The `fleet` benchmark: the CPU time for many TLS clients, and their recovery when they reconnect together. */
 import { getPriority, setPriority } from 'node:os';
-import type { Subject } from '../failures/selection.js';
-import { measureIdle, measureStart, usageOf } from './cost.js';
-import { type Fault, FAULTS } from './faults.js';
-import { Fleet, type FleetSettings } from './fleet.js';
-import { measureRecovery } from './recovery.js';
-import { costText, recoveryText, type Results, verdictsOf } from './report.js';
+import type { Subject } from '../failures/selection.ts';
+import { measureIdle, measureStart, usageOf } from './cost.ts';
+import { type Fault, FAULTS } from './faults.ts';
+import { Fleet, type FleetSettings } from './fleet.ts';
+import { measureRecovery } from './recovery.ts';
+import { costText, recoveryText, type Results, verdictsOf } from './report.ts';
 
 type Part = keyof Results;
 

@@ -1,12 +1,12 @@
 /** Three servers of one system with default timeouts, and the processes that an outage kills. */
 import { dirname } from 'node:path';
-import { freePort } from '../../../harness/ports.js';
-import type { RunningProcess } from '../../../harness/process.js';
-import type { Server } from '../contender.js';
-import { untilListening } from '../failures/proxies.js';
-import { spawnHaproxy } from '../fleet/haproxy.js';
-import { startCluster } from '../lineup.js';
-import { startZooKeeper } from '../zookeeper.js';
+import { freePort } from '../../../harness/ports.ts';
+import type { RunningProcess } from '../../../harness/process.ts';
+import type { Server } from '../contender.ts';
+import { untilListening } from '../failures/proxies.ts';
+import { spawnHaproxy } from '../fleet/haproxy.ts';
+import { startCluster } from '../lineup.ts';
+import { startZooKeeper } from '../zookeeper.ts';
 
 export type Victims = 'members' | 'followers' | 'balancer';
 

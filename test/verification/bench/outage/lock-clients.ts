@@ -1,11 +1,11 @@
 /** The locks of Quorate's SDK, `etcd3` and `node-zookeeper-client`, all with the same TTL. */
-import type { AcquireOptions, Client } from '@quorate/client';
+import type { AcquireOptions, Client } from 'quorate';
 import { Etcd3, type Lease } from 'etcd3';
 import zookeeper, { type Stat } from 'node-zookeeper-client';
-import { TTL_SECONDS } from '../contender.js';
-import { NO_CIRCUIT_BREAKER } from '../fleet/instances.js';
-import { call, connect } from '../zookeeper-client.js';
-import type { LockClient } from './locks.js';
+import { TTL_SECONDS } from '../contender.ts';
+import { NO_CIRCUIT_BREAKER } from '../fleet/instances.ts';
+import { call, connect } from '../zookeeper-client.ts';
+import type { LockClient } from './locks.ts';
 
 /** The default backoff of grpc-js grows to 120 s. */
 const RECONNECT_MS_MAX = 500;

@@ -1,6 +1,6 @@
 /** Locks that are held through an outage. Each has its own holder and its own rival, with separate clients. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { settleTimeoutMs, until } from '../../../harness/cluster.js';
+import { settleTimeoutMs, until } from '../../../harness/cluster.ts';
 
 export const LOCKS = 8;
 const RETRY_MS = 500;

@@ -1,14 +1,14 @@
 /** The `outage` benchmark: the locks, jobs and partitions that outlast an outage of more than their TTL. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Client } from '@quorate/client';
-import { importSdk } from '../clients.js';
-import { TTL_SECONDS } from '../contender.js';
-import { SILENT } from '../failures/application.js';
-import { aligned, verdict } from '../report.js';
-import { deploy, type Victims } from './deployment.js';
-import { etcdLocks, quorateLocks, zooKeeperLocks } from './lock-clients.js';
-import { type LockCounts, LOCKS, Locks } from './locks.js';
-import { JOB_KINDS, JOBS_PER_KIND, PARTITIONS, type WorkCounts, Workers } from './workers.js';
+import type { Client } from 'quorate';
+import { importSdk } from '../clients.ts';
+import { TTL_SECONDS } from '../contender.ts';
+import { SILENT } from '../failures/application.ts';
+import { aligned, verdict } from '../report.ts';
+import { deploy, type Victims } from './deployment.ts';
+import { etcdLocks, quorateLocks, zooKeeperLocks } from './lock-clients.ts';
+import { type LockCounts, LOCKS, Locks } from './locks.ts';
+import { JOB_KINDS, JOBS_PER_KIND, PARTITIONS, type WorkCounts, Workers } from './workers.ts';
 
 const TTL_MS = TTL_SECONDS * 1_000;
 const GRACE_MS = 120_000;
@@ -51,8 +51,6 @@ const COLUMNS = [
 ] as const;
 
 export async function runOutages(systems: readonly System[], parts: readonly Part[]): Promise<void> {
-  // tsx enables source maps, which would make the clients' errors more expensive than in an application.
-  process.setSourceMapsEnabled(false);
   console.log(
     `Of ${LOCKS} locks: lost, which is reported by the holder, unconfirmed by the cluster, or taken by a rival`,
   );

@@ -1,8 +1,8 @@
 /** Quorate's workers, which run jobs and own partitions through an outage. */
 import { once } from 'node:events';
-import type { Client, Partition, Queue, WorkerOptions } from '@quorate/client';
+import type { Client, Partition, Queue, WorkerOptions } from 'quorate';
 import { z } from 'zod';
-import { settleTimeoutMs, until } from '../../../harness/cluster.js';
+import { settleTimeoutMs, until } from '../../../harness/cluster.ts';
 
 const WORKERS = 4;
 export const PARTITIONS = 16;

@@ -1,11 +1,11 @@
 /** A child process that is the producer or a consumer of one system. Times are from `monotonicMs`. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { monotonicMs } from '../../../harness/monotonic.js';
-import { serve } from '../../../harness/remote-process.js';
-import { type DrivenQueue, type Driver, jobAt, type Peer } from './driver.js';
-import { connectGraphileWorker, connectPgBoss } from './postgres-drivers.js';
-import { connectQuorate } from './quorate-driver.js';
-import { connectBullMq, connectGroupMq } from './redis-drivers.js';
+import { monotonicMs } from '../../../harness/monotonic.ts';
+import { serve } from '../../../harness/remote-process.ts';
+import { type DrivenQueue, type Driver, jobAt, type Peer } from './driver.ts';
+import { connectGraphileWorker, connectPgBoss } from './postgres-drivers.ts';
+import { connectQuorate } from './quorate-driver.ts';
+import { connectBullMq, connectGroupMq } from './redis-drivers.ts';
 
 export type Library = Peer | 'quorate';
 
@@ -39,8 +39,6 @@ const FILL_BATCH_MAX = 300;
 /** The pause before a lone job, in which the previous job is acknowledged. */
 const IDLE_MS = 10;
 
-// tsx enables source maps, which would make the client's errors more expensive than in an application.
-process.setSourceMapsEnabled(false);
 // Only a regular exit writes a CPU profile.
 process.once('SIGTERM', () => process.exit());
 

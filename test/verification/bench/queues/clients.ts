@@ -1,12 +1,12 @@
 /** One producer process and three consumer processes of a system. Each measurement uses a new queue. */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { monotonicMs } from '../../../harness/monotonic.js';
-import { RemoteProcess } from '../../../harness/remote-process.js';
-import { cpuMicrosOf, invalidResult } from '../lineup.js';
-import { CALLERS } from '../recipes.js';
-import type { ClientRequest, Consumed, Library, Start } from './client-process.js';
-import { type DueTimes, measureDueTime, type ScheduleLoad } from './schedules.js';
+import { monotonicMs } from '../../../harness/monotonic.ts';
+import { RemoteProcess } from '../../../harness/remote-process.ts';
+import { cpuMicrosOf, invalidResult } from '../lineup.ts';
+import { CALLERS } from '../recipes.ts';
+import type { ClientRequest, Consumed, Library, Start } from './client-process.ts';
+import { type DueTimes, measureDueTime, type ScheduleLoad } from './schedules.ts';
 
 export const CONSUMERS = 3;
 const DRAIN_TIMEOUT_MS = 120_000;

@@ -2,8 +2,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { cacheFolder, checkoutCache } from '../../../harness/cached-folder.js';
-import { addPackages } from '../../../harness/package.js';
+import { cacheFolder, checkoutCache } from '../../../harness/cached-folder.ts';
+import { addPackages } from '../../../harness/package.ts';
 
 const VERSIONS = {
   bullmq: '6.9.0',

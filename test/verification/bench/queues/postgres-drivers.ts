@@ -1,8 +1,8 @@
 /** Graphile Worker with a named queue per group, and pg-boss with `key_strict_fifo`, each with its fastest settings. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type * as Pg from 'pg';
-import { CONCURRENCY, type Driver } from './driver.js';
-import { importPeer } from './peer-packages.js';
+import { CONCURRENCY, type Driver } from './driver.ts';
+import { importPeer } from './peer-packages.ts';
 
 interface Payload {
   readonly index: number;

@@ -1,7 +1,7 @@
 /** Quorate's queue with default options, except for a `maxDepth` that no load reaches. */
-import { connect } from '@quorate/client';
+import { connect } from 'quorate';
 import { z } from 'zod';
-import { CONCURRENCY, type Driver, type NewJob } from './driver.js';
+import { CONCURRENCY, type Driver, type NewJob } from './driver.ts';
 
 const OPTIONS = { value: z.object({ index: z.number() }), maxDepth: 10_000_000 };
 

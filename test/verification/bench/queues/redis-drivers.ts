@@ -1,7 +1,7 @@
 /** GroupMQ and BullMQ, each with its fastest settings. Neither keeps completed jobs. */
 import type * as IoRedis from 'ioredis';
-import { CONCURRENCY, type Driver, type NewJob } from './driver.js';
-import { importPeer } from './peer-packages.js';
+import { CONCURRENCY, type Driver, type NewJob } from './driver.ts';
+import { importPeer } from './peer-packages.ts';
 
 interface Job {
   readonly data: { readonly index: number };

@@ -1,13 +1,13 @@
 /** The `queue` benchmark: Quorate's queue beside job queues on Redis and PostgreSQL. All servers sync each write. */
-import { startDatabase } from '../../../client/integrations/fence/databases.js';
-import { type Spread, spreadOf } from '../../../integration/e2e/figures.js';
-import type { Schedule } from '../compare.js';
-import { startCluster, startRedis } from '../lineup.js';
-import { CALLERS, spreadText, verdictLine } from '../recipes.js';
-import { aligned } from '../report.js';
-import { Clients, CONSUMERS, type Measured, type Server } from './clients.js';
-import { CONCURRENCY, type Peer, PEERS } from './driver.js';
-import { installPeers, PEER_PACKAGES } from './peer-packages.js';
+import { startDatabase } from '../../../client/integrations/fence/databases.ts';
+import { type Spread, spreadOf } from '../../../integration/e2e/figures.ts';
+import type { Schedule } from '../compare.ts';
+import { startCluster, startRedis } from '../lineup.ts';
+import { CALLERS, spreadText, verdictLine } from '../recipes.ts';
+import { aligned } from '../report.ts';
+import { Clients, CONSUMERS, type Measured, type Server } from './clients.ts';
+import { CONCURRENCY, type Peer, PEERS } from './driver.ts';
+import { installPeers, PEER_PACKAGES } from './peer-packages.ts';
 
 /** Quorate on one member and on three. */
 const CLUSTERS = ['quorate-1', 'quorate-3'] as const;

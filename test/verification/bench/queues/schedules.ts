@@ -1,8 +1,8 @@
 /** Measures how fast a queue adds the jobs of many schedules that are due in the same second. */
-import { type Client, connect, type Queue, type Timing } from '@quorate/client';
-import { invalidResult } from '../lineup.js';
-import { CALLERS } from '../recipes.js';
-import { jobAt } from './driver.js';
+import { type Client, connect, type Queue, type Timing } from 'quorate';
+import { invalidResult } from '../lineup.ts';
+import { CALLERS } from '../recipes.ts';
+import { jobAt } from './driver.ts';
 
 const TIMEOUT_MS = 120_000;
 const HOUR_MS = 3_600_000;

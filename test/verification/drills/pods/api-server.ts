@@ -7,18 +7,17 @@ import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { GATEWAY, NAMESPACE } from './isolation.js';
+import { GATEWAY, NAMESPACE } from './isolation.ts';
 
 const run = promisify(execFile);
 
 export class ApiServer {
   readonly #server: Server;
+  /** The directory that is mounted into pods as their service account. */
+  readonly account: string;
 
-  private constructor(
-    server: Server,
-    /** The directory that is mounted into pods as their service account. */
-    readonly account: string,
-  ) {
+  private constructor(server: Server, account: string) {
+    this.account = account;
     this.#server = server;
   }
 

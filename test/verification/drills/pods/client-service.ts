@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import { GATEWAY } from './isolation.js';
+import { GATEWAY } from './isolation.ts';
 
 export class ClientService {
   readonly #server: Server;

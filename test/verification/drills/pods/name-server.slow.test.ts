@@ -1,6 +1,6 @@
 import { Resolver } from 'node:dns/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { NameServer } from './name-server.js';
+import { NameServer } from './name-server.ts';
 
 const CACHE_MS = 300;
 const names = new Map<string, readonly string[]>();

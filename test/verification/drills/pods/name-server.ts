@@ -4,7 +4,7 @@
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
-import { answerTo, questionIn } from '../../../harness/dns-message.js';
+import { answerTo, questionIn } from '../../../harness/dns-message.ts';
 
 /** Returns the IPv4 addresses of a name, or undefined for NXDOMAIN. */
 export type LookUp = (name: string) => readonly string[] | undefined;

@@ -2,12 +2,12 @@
  * Emulates the kubelet for one pod: a network namespace, a volume, and a container that is probed and is restarted
  * whenever it exits, until the pod is deleted.
  */
-import { MemberClient } from '../../../harness/cluster-client.js';
-import { quorateMain } from '../../../harness/etcd.js';
-import { type RunningProcess, startProcess } from '../../../harness/process.js';
-import { createNetwork, deleteNetwork } from './network.js';
-import { probeResults, pause } from './probing.js';
-import { type Container, environmentOf, type PodSpec, portOf, type Probe } from './set-spec.js';
+import { MemberClient } from '../../../harness/cluster-client.ts';
+import { quorateMain } from '../../../harness/etcd.ts';
+import { type RunningProcess, startProcess } from '../../../harness/process.ts';
+import { createNetwork, deleteNetwork } from './network.ts';
+import { probeResults, pause } from './probing.ts';
+import { type Container, environmentOf, type PodSpec, portOf, type Probe } from './set-spec.ts';
 
 /** Environment variables that stand in for the container image's defaults. */
 export const IMAGE_ENVIRONMENT = { QUORATE_STORAGE_ENGINE: 'classic-level' };

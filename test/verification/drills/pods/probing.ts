@@ -1,6 +1,6 @@
 /** Runs HTTP probes against a container, as the kubelet does. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Probe } from './set-spec.js';
+import type { Probe } from './set-spec.ts';
 
 /**
  * The factor by which drills shorten probe periods, the preStop sleep and the restart backoff. Timeouts are unchanged.

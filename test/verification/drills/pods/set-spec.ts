@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { parse } from 'yaml';
-import { NAMESPACE } from './isolation.js';
+import { NAMESPACE } from './isolation.ts';
 
 const manifest = resolve(import.meta.dirname, '../../../../deploy/kubernetes/statefulset.yaml');
 

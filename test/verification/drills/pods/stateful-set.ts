@@ -6,12 +6,12 @@ import { execFile } from 'node:child_process';
 import { chmod, chown, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { until } from '../../../harness/cluster.js';
-import { quorateMain } from '../../../harness/etcd.js';
-import type { ApiServer } from './api-server.js';
-import { CLUSTER_DOMAIN, GATEWAY, NAMESPACE } from './isolation.js';
-import { IMAGE_ENVIRONMENT, Pod } from './pod.js';
-import { environmentOf, type SetSpec } from './set-spec.js';
+import { until } from '../../../harness/cluster.ts';
+import { quorateMain } from '../../../harness/etcd.ts';
+import type { ApiServer } from './api-server.ts';
+import { CLUSTER_DOMAIN, GATEWAY, NAMESPACE } from './isolation.ts';
+import { IMAGE_ENVIRONMENT, Pod } from './pod.ts';
+import { environmentOf, type SetSpec } from './set-spec.ts';
 
 const run = promisify(execFile);
 

@@ -1,9 +1,9 @@
 /** The processes of a program, and their lasting callback with its failures. Each process runs all services. */
-import { codeOfError } from '../../../harness/error-codes.js';
-import { isHeld, OwnError } from '../world.js';
-import { type Failure, ttlOf } from './plan.js';
-import { type Handle, recipeOf } from './recipes.js';
-import type { App, Run, ServiceRun, World } from './world.js';
+import { codeOfError } from '../../../harness/error-codes.ts';
+import { isHeld, OwnError } from '../world.ts';
+import { type Failure, ttlOf } from './plan.ts';
+import { type Handle, recipeOf } from './recipes.ts';
+import type { App, Run, ServiceRun, World } from './world.ts';
 
 const STEP_MS = 4_000;
 const CLOSE_MS = 3_000;

@@ -1,9 +1,9 @@
 /** Compares the findings of one member with what the callbacks have done. server/member/work/run-history.ts has the rule. */
-import type { StuckWork } from '@quorate/proto/quorate/v1/diagnosis.js';
-import type { CheckedMember } from './cluster.js';
-import { delayOf, type Failure, hasKillingDeploy, isStall, OUTAGES, PROCESS_FAILURES, ttlOf } from './plan.js';
-import { recipeOf } from './recipes.js';
-import type { Run, ServiceRun, World } from './world.js';
+import type { StuckWork } from '../../../../proto/gen/quorate/v1/diagnosis.ts';
+import type { CheckedMember } from './cluster.ts';
+import { delayOf, type Failure, hasKillingDeploy, isStall, OUTAGES, PROCESS_FAILURES, ttlOf } from './plan.ts';
+import { recipeOf } from './recipes.ts';
+import type { Run, ServiceRun, World } from './world.ts';
 
 const FAILURES_MIN = 3;
 const ORPHANED_MS = 60_000;

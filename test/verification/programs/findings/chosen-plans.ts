@@ -1,5 +1,5 @@
 /** Plans that few seeds draw, by their subject. */
-import type { Failure, Options, Plan } from './plan.js';
+import type { Failure, Options, Plan } from './plan.ts';
 
 function leaders(processes: number, options: Options, faults: Plan['faults'], failure?: Failure): Plan {
   const services = [{ name: 's0', recipe: 'lead', options, ...(failure && { failure }) }] as const;

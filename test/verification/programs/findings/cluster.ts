@@ -2,24 +2,24 @@
  * Adds what `quorate/testing` omits to a test cluster: the members' work checks, and the clients' reports. The parts come
  * from the checkout under test, and are connected as in server/bootstrap/start-services.ts.
  */
-import type { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import type { StuckResponse, StuckWork } from '@quorate/proto/quorate/v1/diagnosis.js';
-import type { ReportRequest } from '@quorate/proto/quorate/v1/report.js';
-import type { NodeDiagnosis } from '../../../../server/member/diagnosis/node-diagnosis.js';
-import type { RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.js';
-import type { RecipeIndex } from '../../../../server/member/recipe-index.js';
-import type { ReportedWork } from '../../../../server/member/work/reported-work.js';
-import type { ClusterStats } from '../../../../server/metrics/cluster-stats.js';
-import type { GrantStats } from '../../../../server/metrics/grant-stats.js';
-import type { outcomesFromWire } from '../../../../server/rpc/admin/work-outcomes.js';
-import type { serveWork } from '../../../../server/rpc/admin/work-service.js';
-import type { UnaryCalls, UnaryMethod } from '../../../../server/rpc/call/unary-calls.js';
-import type { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
-import type { NodeParts, ProcessParts } from '../../../../server/wiring/parts.js';
-import type { createWorkChecks } from '../../../../server/wiring/work-checks.js';
-import type { VirtualCluster } from '../../../../testing/cluster.js';
-import type { MemberHost, Serving } from '../../../../testing/member-host.js';
-import { loadProduct, type Product } from '../product.js';
+import type { CoordinationDefinition } from '../../../../proto/gen/quorate/v1/coordination.ts';
+import type { StuckResponse, StuckWork } from '../../../../proto/gen/quorate/v1/diagnosis.ts';
+import type { ReportRequest } from '../../../../proto/gen/quorate/v1/report.ts';
+import type { NodeDiagnosis } from '../../../../server/member/diagnosis/node-diagnosis.ts';
+import type { RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.ts';
+import type { RecipeIndex } from '../../../../server/member/recipe-index.ts';
+import type { ReportedWork } from '../../../../server/member/work/reported-work.ts';
+import type { ClusterStats } from '../../../../server/metrics/cluster-stats.ts';
+import type { GrantStats } from '../../../../server/metrics/grant-stats.ts';
+import type { outcomesFromWire } from '../../../../server/rpc/admin/work-outcomes.ts';
+import type { serveWork } from '../../../../server/rpc/admin/work-service.ts';
+import type { UnaryCalls, UnaryMethod } from '../../../../server/rpc/call/unary-calls.ts';
+import type { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.ts';
+import type { NodeParts, ProcessParts } from '../../../../server/wiring/parts.ts';
+import type { createWorkChecks } from '../../../../server/wiring/work-checks.ts';
+import type { VirtualCluster } from '../../../../testing/cluster.ts';
+import type { MemberHost, Serving } from '../../../../testing/member-host.ts';
+import { loadProduct, type Product } from '../product.ts';
 
 export interface CheckedProduct extends Product {
   readonly CoordinationDefinition: typeof CoordinationDefinition;

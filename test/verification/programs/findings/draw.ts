@@ -1,6 +1,6 @@
 /** Draws the plan of a seed: a healthy program, a rolling deploy that kills its processes, or work that fails for good. */
-import type { Random } from '../../../../server/lib/random.js';
-import { chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.ts';
 import {
   CALLBACK_FAILURES,
   type Failure,
@@ -10,8 +10,8 @@ import {
   type Plan,
   PROCESS_FAILURES,
   type Service,
-} from './plan.js';
-import { RECIPES, recipeOf } from './recipes.js';
+} from './plan.ts';
+import { RECIPES, recipeOf } from './recipes.ts';
 
 const ALL = Object.keys(RECIPES);
 const FAILING = ALL.filter((recipe) => recipeOf({ recipe }).failing !== undefined);

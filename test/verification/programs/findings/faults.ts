@@ -1,9 +1,9 @@
 /** Puts the faults of a plan on the agenda. */
-import type { TestMember } from '../../../../testing/index.js';
-import { startApp, stopApp } from './app.js';
-import type { Fault } from './plan.js';
-import { recipeOf } from './recipes.js';
-import type { World } from './world.js';
+import type { TestMember } from '../../../../testing/index.ts';
+import { startApp, stopApp } from './app.ts';
+import type { Fault } from './plan.ts';
+import { recipeOf } from './recipes.ts';
+import type { World } from './world.ts';
 
 export function scheduleFault(world: World, fault: Fault): void {
   const { cluster } = world;

@@ -1,9 +1,9 @@
 /** The recipes of the programs. A new entry joins all kinds of plan, and needs no other change. */
 import { z } from 'zod';
-import type { Client, Grant, Partition, Term, WorkItem } from '../../../../client/index.js';
-import { INPUT_PREFIX, queueOf } from '../inputs.js';
-import type { Service } from './plan.js';
-import type { App, Run, ServiceRun, World } from './world.js';
+import type { Client, Grant, Partition, Term, WorkItem } from '../../../../client/index.ts';
+import { INPUT_PREFIX, queueOf } from '../inputs.ts';
+import type { Service } from './plan.ts';
+import type { App, Run, ServiceRun, World } from './world.ts';
 
 /** The argument of a callback that runs until it is stopped. */
 export type Handle = Term | Grant | Partition | WorkItem<unknown>;

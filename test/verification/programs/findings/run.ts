@@ -1,15 +1,15 @@
 /** Runs a plan on a test cluster, and checks the findings of all members at every virtual second. */
-import type { VirtualCluster } from '../../../../testing/cluster.js';
-import { STARTS_AT } from '../plan.js';
-import type { Result } from '../run.js';
-import { Alerts, pendingMsOf } from './alerts.js';
-import { startApp } from './app.js';
-import { checkMember, countedFrom, hasRecovered, reportedFrom } from './checks.js';
-import { addWorkChecks, type CheckedMember, type CheckedProduct } from './cluster.js';
-import { scheduleFault } from './faults.js';
-import { type Failure, hasKillingDeploy, type Plan } from './plan.js';
-import { recipeOf } from './recipes.js';
-import { type ServiceRun, World } from './world.js';
+import type { VirtualCluster } from '../../../../testing/cluster.ts';
+import { STARTS_AT } from '../plan.ts';
+import type { Result } from '../run.ts';
+import { Alerts, pendingMsOf } from './alerts.ts';
+import { startApp } from './app.ts';
+import { checkMember, countedFrom, hasRecovered, reportedFrom } from './checks.ts';
+import { addWorkChecks, type CheckedMember, type CheckedProduct } from './cluster.ts';
+import { scheduleFault } from './faults.ts';
+import { type Failure, hasKillingDeploy, type Plan } from './plan.ts';
+import { recipeOf } from './recipes.ts';
+import { type ServiceRun, World } from './world.ts';
 
 /** The processes start in the order of their slots, which is also their order in each queue of candidates. */
 const START_MS = 300;

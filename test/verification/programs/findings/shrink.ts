@@ -1,7 +1,7 @@
 /** Reduces a plan to the parts that a violation needs. */
-import { reduce, type Runner, withOneChanged, withoutOneItem, withoutOneKey } from '../shrink.js';
-import type { Finding } from '../world.js';
-import type { Plan, Service } from './plan.js';
+import { reduce, type Runner, withOneChanged, withoutOneItem, withoutOneKey } from '../shrink.ts';
+import type { Finding } from '../world.ts';
+import type { Plan, Service } from './plan.ts';
 
 export function shrink(plan: Plan, finding: Finding, run: Runner<Plan>): Promise<Plan> {
   return reduce(plan, finding, run, smallerPlans);

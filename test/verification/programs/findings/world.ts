@@ -1,10 +1,10 @@
 /** The state of one run: its processes, the record of their callbacks, and the agenda of what happens next. */
-import type { Client } from '../../../../client/index.js';
-import type { VirtualCluster } from '../../../../testing/cluster.js';
-import type { TestProcess } from '../../../../testing/index.js';
-import { type Finding, isSame } from '../world.js';
-import type { CheckedProduct } from './cluster.js';
-import type { Plan, Service } from './plan.js';
+import type { Client } from '../../../../client/index.ts';
+import type { VirtualCluster } from '../../../../testing/cluster.ts';
+import type { TestProcess } from '../../../../testing/index.ts';
+import { type Finding, isSame } from '../world.ts';
+import type { CheckedProduct } from './cluster.ts';
+import type { Plan, Service } from './plan.ts';
 
 /** One process of the application. */
 export interface App {
@@ -46,13 +46,16 @@ export class World {
   readonly apps = new Map<string, App>();
   readonly violations: Finding[] = [];
   #agenda: readonly { readonly at: number; readonly action: () => void }[] = [];
+  readonly product: CheckedProduct;
+  readonly plan: Plan;
+  readonly cluster: VirtualCluster;
+  readonly operator: Client;
 
-  constructor(
-    readonly product: CheckedProduct,
-    readonly plan: Plan,
-    readonly cluster: VirtualCluster,
-    readonly operator: Client,
-  ) {
+  constructor(product: CheckedProduct, plan: Plan, cluster: VirtualCluster, operator: Client) {
+    this.product = product;
+    this.plan = plan;
+    this.cluster = cluster;
+    this.operator = operator;
     this.services = plan.services.map((service) => ({ ...service, runs: [] }));
   }
 

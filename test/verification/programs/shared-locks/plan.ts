@@ -1,6 +1,6 @@
 /** A program in which several processes run the steps of workflows that share one expiring lock. Times are virtual ms. */
-import { chance, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import { withoutOneItem } from '../shrink.js';
+import { chance, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import { withoutOneItem } from '../shrink.ts';
 
 const FAULT_KINDS = ['down', 'quorum', 'path', 'isolate', 'isolate', 'pause', 'kill'] as const;
 const FAULTS_MAX = 4;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { correct } from '../fixture.js';
-import { drawPlan } from './plan.js';
-import { runPlan } from './run.js';
+import { correct } from '../fixture.ts';
+import { drawPlan } from './plan.ts';
+import { runPlan } from './run.ts';
 
 it('the programs report two holders if an extension succeeds without the lock', async () => {
   const product = { ...correct, extendLock: () => Promise.resolve(true) };

@@ -1,9 +1,9 @@
 /** Runs a plan of workflows that share an expiring lock on a test cluster. */
-import type { TestCluster } from '../../../../testing/index.js';
-import type { Product } from '../product.js';
-import type { Result } from '../run.js';
-import type { Fault, Plan } from './plan.js';
-import { Workflows } from './workflows.js';
+import type { TestCluster } from '../../../../testing/index.ts';
+import type { Product } from '../product.ts';
+import type { Result } from '../run.ts';
+import type { Fault, Plan } from './plan.ts';
+import { Workflows } from './workflows.ts';
 
 /** Processes keep losing responses for this long after the last fault. */
 const AFTERMATH_MS = 30_000;

@@ -1,12 +1,12 @@
 /** Runs the steps of the workflows, and checks that no two workflows observe that they hold the lock at the same time. */
-import type { Client, Grant } from '../../../../client/index.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { TestCluster, TestProcess } from '../../../../testing/index.js';
-import { chance, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import { codeOfError } from '../../../harness/error-codes.js';
-import type { Product } from '../product.js';
-import { type Finding, isHeld } from '../world.js';
-import type { Plan } from './plan.js';
+import type { Client, Grant } from '../../../../client/index.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { TestCluster, TestProcess } from '../../../../testing/index.ts';
+import { chance, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import { codeOfError } from '../../../harness/error-codes.ts';
+import type { Product } from '../product.ts';
+import { type Finding, isHeld } from '../world.ts';
+import type { Plan } from './plan.ts';
 
 const NAME = 'order';
 const STEP_MS = [100, 500, 2_000] as const;

@@ -9,7 +9,7 @@ import {
   type Setup,
   type Step,
   type World,
-} from './world.js';
+} from './world.ts';
 
 /** Returns the violated expectation, or false. */
 export type Check = (world: World, setup: Setup) => string | false;

@@ -4,14 +4,14 @@ import { runInThisContext } from 'node:vm';
 import { createRequire } from 'node:module';
 import { build, type Plugin } from 'esbuild';
 import { expect, it } from 'vitest';
-import { runs } from '../../../harness/seed.js';
-import { applied, type Replacement } from '../mutants/mutant.js';
-import { ROOT } from '../mutants/mutant-copy.js';
-import { enumerate } from './enumerate.js';
-import * as rules from './lifetime-rules.js';
-import { enumerateLifetime, type Rules } from './lifetime.js';
-import { LIFETIME_MUTANTS, RULE_MUTANTS } from './rule-mutants.js';
-import { SCENARIOS } from './scenarios.js';
+import { runs } from '../../../harness/seed.ts';
+import { applied, type Replacement } from '../mutants/mutant.ts';
+import { ROOT } from '../mutants/mutant-copy.ts';
+import { enumerate } from './enumerate.ts';
+import * as rules from './lifetime-rules.ts';
+import { enumerateLifetime, type Rules } from './lifetime.ts';
+import { LIFETIME_MUTANTS, RULE_MUTANTS } from './rule-mutants.ts';
+import { SCENARIOS } from './scenarios.ts';
 
 /** Compiles the rules with one piece of their source text replaced. */
 async function mutated(name: string, replacement: Replacement): Promise<Rules> {

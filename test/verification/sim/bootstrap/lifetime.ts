@@ -3,9 +3,9 @@
  * each other in any order, and any response to the client can be lost. The rules see only cluster IDs, whereas the
  * checks know the history that each disk holds.
  */
-import { hello, REMOVED } from '../../../../server/rpc/peer/peer-frames.js';
-import { SEED_MARK } from '../../../../server/storage/data-dir/bootstrap-disks.js';
-import type * as realRules from './lifetime-rules.js';
+import { hello, REMOVED } from '../../../../server/rpc/peer/peer-frames.ts';
+import { SEED_MARK } from '../../../../server/storage/data-dir/bootstrap-disks.ts';
+import type * as realRules from './lifetime-rules.ts';
 
 export type Rules = typeof realRules;
 
@@ -88,11 +88,12 @@ class Steps {
   readonly #running: readonly Name[];
   /** The histories in which a majority of the voters runs. */
   readonly #serving: readonly number[];
+  readonly rules: Rules;
+  readonly state: State;
 
-  constructor(
-    readonly rules: Rules,
-    readonly state: State,
-  ) {
+  constructor(rules: Rules, state: State) {
+    this.rules = rules;
+    this.state = state;
     const { machines, histories } = state;
     this.#running = NAMES.filter((name) => machines[name].isRunning);
     this.#serving = histories.flatMap(({ voters }, at) =>

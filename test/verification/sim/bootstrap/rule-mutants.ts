@@ -1,6 +1,6 @@
 /** One deliberate bug for each rule in server/bootstrap/rules, and the violation that the enumeration must report. */
-import type { Replacement } from '../mutants/mutant.js';
-import type { SCENARIOS } from './scenarios.js';
+import type { Replacement } from '../mutants/mutant.ts';
+import type { SCENARIOS } from './scenarios.ts';
 
 interface RuleMutant extends Replacement {
   readonly bug: string;

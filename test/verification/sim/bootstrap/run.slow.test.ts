@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { type Question, verdictOf } from '../../../../server/bootstrap/rules/bootstrap-rules.js';
-import { areSameDisks, type BootstrapDisks } from '../../../../server/storage/data-dir/bootstrap-disks.js';
-import { type BootstrapOptions, realRounds, type Rounds, runBootstrap } from './run.js';
-import { runs } from '../../../harness/seed.js';
+import { type Question, verdictOf } from '../../../../server/bootstrap/rules/bootstrap-rules.ts';
+import { areSameDisks, type BootstrapDisks } from '../../../../server/storage/data-dir/bootstrap-disks.ts';
+import { type BootstrapOptions, realRounds, type Rounds, runBootstrap } from './run.ts';
+import { runs } from '../../../harness/seed.ts';
 
 const SEEDS = runs({ always: 4_000, nightly: 20_000 });
 /** The search for a seed that catches a broken protocol ends after this many seeds. */

@@ -7,20 +7,20 @@ import {
   type Question,
   type Responses,
   type Verdict,
-} from '../../../../server/bootstrap/rules/bootstrap-rules.js';
-import { decide } from '../../../../server/bootstrap/rules/decide.js';
-import { noPeerHasData } from '../../../../server/bootstrap/rules/join-rules.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import type { Description } from '../../../../server/storage/codec/description.js';
+} from '../../../../server/bootstrap/rules/bootstrap-rules.ts';
+import { decide } from '../../../../server/bootstrap/rules/decide.ts';
+import { noPeerHasData } from '../../../../server/bootstrap/rules/join-rules.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import type { Description } from '../../../../server/storage/codec/description.ts';
 import {
   datedDisk,
   firstNumberOf,
   type BootstrapDisks,
   isDated,
   SEED_MARK,
-} from '../../../../server/storage/data-dir/bootstrap-disks.js';
-import { chance, pick, streamOf } from '../../../../testing/virtual/draws.js';
+} from '../../../../server/storage/data-dir/bootstrap-disks.ts';
+import { chance, pick, streamOf } from '../../../../testing/virtual/draws.ts';
 
 /** The bootstrap decision logic of one member. Tests substitute broken versions. */
 export interface Rounds {

@@ -2,8 +2,8 @@
  * The scenarios of the bootstrap enumeration: the initial disks of three members, and the invariants to check for them.
  * Every scenario also checks that at most one cluster keeps accepting writes.
  */
-import type { Check, Scenario } from './enumerate.js';
-import { type Disk, ORIGINAL, servingClusters, type Setup } from './world.js';
+import type { Check, Scenario } from './enumerate.ts';
+import { type Disk, ORIGINAL, servingClusters, type Setup } from './world.ts';
 
 const FAULTS = { crashes: true, partitions: true, stopped: 'refused' } as const;
 const MAJORITY = 'restored for a majority';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { runs } from '../../../harness/seed.js';
-import { REAL_RULES, Sequence } from './sequences.js';
+import { runs } from '../../../harness/seed.ts';
+import { REAL_RULES, Sequence } from './sequences.ts';
 
 const SEEDS = runs({ always: 1_000, nightly: 10_000 });
 

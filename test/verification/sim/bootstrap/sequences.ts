@@ -3,19 +3,19 @@
  * model's own record of which disks each process has seen, so they do not depend on how the rules recognize a cluster.
  */
 import assert from 'node:assert/strict';
-import { bootstrappedId } from '../../../../server/bootstrap/rules/bootstrap-rules.js';
+import { bootstrappedId } from '../../../../server/bootstrap/rules/bootstrap-rules.ts';
 import {
   type DataHolder,
   WAITING_TO_JOIN,
   withoutSurplusPods,
   withSighting,
-} from '../../../../server/bootstrap/rules/data-holders.js';
-import { decide } from '../../../../server/bootstrap/rules/decide.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { MemberRecord } from '../../../../server/state/model/result.js';
-import type { Description } from '../../../../server/storage/codec/description.js';
-import { type BootstrapDisks, SEED_MARK } from '../../../../server/storage/data-dir/bootstrap-disks.js';
-import { chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
+} from '../../../../server/bootstrap/rules/data-holders.ts';
+import { decide } from '../../../../server/bootstrap/rules/decide.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { MemberRecord } from '../../../../server/state/model/result.ts';
+import type { Description } from '../../../../server/storage/codec/description.ts';
+import { type BootstrapDisks, SEED_MARK } from '../../../../server/storage/data-dir/bootstrap-disks.ts';
+import { chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.ts';
 
 export const REAL_RULES = { decide, withSighting, withoutSurplusPods };
 const INITIAL_SIZE = 3;
@@ -56,11 +56,12 @@ export class Sequence {
   #replicas = INITIAL_SIZE;
   #scheme = 'http';
   #lastId = 0n;
+  readonly seed: number;
+  readonly rules: typeof REAL_RULES;
 
-  constructor(
-    readonly seed: number,
-    readonly rules = REAL_RULES,
-  ) {
+  constructor(seed: number, rules = REAL_RULES) {
+    this.seed = seed;
+    this.rules = rules;
     this.#random = streamOf(seed, 'bootstrap sequences');
     this.#arePods = chance(this.#random, 0.6);
     this.#hosts = Array.from({ length: SIZE_MAX }, (_, ordinal) => ({

@@ -3,15 +3,15 @@
  * peers in one step and founds or votes in a later one, so peers can change, and the member can crash, in between. Raft is reduced
  * to its result: a cluster accepts writes while a majority of its voters runs.
  */
-import { descriptionOf, withMembersOfFlags } from '../../../../server/bootstrap/restored-cluster.js';
-import type { decide as realDecide, Decision as AnyDecision } from '../../../../server/bootstrap/rules/decide.js';
-import { joinedAs } from '../../../../server/bootstrap/rules/join-rules.js';
-import type { StartDecision } from '../../../../server/bootstrap/rules/removal-rules.js';
-import { createConfig } from '../../../../server/config/config.js';
-import type { MemberRecord } from '../../../../server/state/model/result.js';
-import type { Description } from '../../../../server/storage/codec/description.js';
-import type { BootstrapDisks } from '../../../../server/storage/data-dir/bootstrap-disks.js';
-import type { PendingRestore, StoredIdentity } from '../../../../server/storage/data-dir/identity.js';
+import { descriptionOf, withMembersOfFlags } from '../../../../server/bootstrap/restored-cluster.ts';
+import type { decide as realDecide, Decision as AnyDecision } from '../../../../server/bootstrap/rules/decide.ts';
+import { joinedAs } from '../../../../server/bootstrap/rules/join-rules.ts';
+import type { StartDecision } from '../../../../server/bootstrap/rules/removal-rules.ts';
+import { createConfig } from '../../../../server/config/config.ts';
+import type { MemberRecord } from '../../../../server/state/model/result.ts';
+import type { Description } from '../../../../server/storage/codec/description.ts';
+import type { BootstrapDisks } from '../../../../server/storage/data-dir/bootstrap-disks.ts';
+import type { PendingRestore, StoredIdentity } from '../../../../server/storage/data-dir/identity.ts';
 
 export type Decide = typeof realDecide;
 /** Removal and forced recovery have their own model, in lifetime.ts. */
@@ -135,13 +135,16 @@ export class MemberSteps {
   readonly #own;
   readonly #config;
   readonly #serving;
+  readonly decide: Decide;
+  readonly setup: Setup;
+  readonly world: World;
+  readonly at: number;
 
-  constructor(
-    readonly decide: Decide,
-    readonly setup: Setup,
-    readonly world: World,
-    readonly at: number,
-  ) {
+  constructor(decide: Decide, setup: Setup, world: World, at: number) {
+    this.decide = decide;
+    this.setup = setup;
+    this.world = world;
+    this.at = at;
     this.#member = item(world.members, at);
     this.#own = item(PEERS, at);
     this.#config = item(item(setup.disks, at).endsWith('started alone') ? ALONE : TOGETHER, at);

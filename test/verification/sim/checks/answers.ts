@@ -2,9 +2,9 @@
  * Checks the revision of every response. A response never reveals a revision that is not committed. The response to a
  * write or linearizable read is never older than what was committed when the request was sent.
  */
-import type { Message, NodeId } from '../../../../server/raft/types.js';
-import type { ReferenceState } from './reference-state.js';
-import type { Report } from './check-report.js';
+import type { Message, NodeId } from '../../../../server/raft/types.ts';
+import type { ReferenceState } from './reference-state.ts';
+import type { Report } from './check-report.ts';
 
 export class AnswerChecks {
   readonly #report: Report;

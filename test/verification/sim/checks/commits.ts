@@ -2,11 +2,11 @@
  * Checks commits. When a member first considers an entry committed, the entry must be durable on a majority of the
  * disks, and no member may ever commit a different entry at that index.
  */
-import type { CoreView } from '../../../../server/raft/raft.js';
-import type { ConfState, EntryId, LogIndex, NodeId } from '../../../../server/raft/types.js';
-import type { Committed } from './committed.js';
-import type { DurableImage } from './durable-image.js';
-import type { Report } from './check-report.js';
+import type { CoreView } from '../../../../server/raft/raft.ts';
+import type { ConfState, EntryId, LogIndex, NodeId } from '../../../../server/raft/types.ts';
+import type { Committed } from './committed.ts';
+import type { DurableImage } from './durable-image.ts';
+import type { Report } from './check-report.ts';
 
 export class CommitChecks {
   readonly #report: Report;

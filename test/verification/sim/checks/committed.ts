@@ -1,5 +1,5 @@
 /** The terms of all entries that any member has ever considered committed. The list is append-only. */
-import type { LogIndex, Term } from '../../../../server/raft/types.js';
+import type { LogIndex, Term } from '../../../../server/raft/types.ts';
 
 export class Committed {
   /** The term of the entry at each index. */

@@ -1,8 +1,8 @@
 /** Records the committed writes of cron keys. test/verification/checkers/cron-checker.ts checks them at the end of the run. */
-import type { CronWrite } from '../../checkers/cron-record.js';
-import { WALL_START } from '../../../../testing/virtual/process.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { CronRecords } from '../world/workload-deps.js';
+import type { CronWrite } from '../../checkers/cron-record.ts';
+import { WALL_START } from '../../../../testing/virtual/process.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
+import type { CronRecords } from '../world/workload-deps.ts';
 
 /** Puts cron keys outside the ranges that other simulated clients read or delete, whose checks assume unique values. */
 export const CRON_NAMESPACE = '\0';

@@ -2,14 +2,14 @@
  * The decoded durable contents of one member's disk: the hard state, log and applied index that survive any power cut.
  * It is updated as batches become durable, with the same codecs that startup uses.
  */
-import type { ByteString } from '../../../../server/lib/bytes.js';
-import { bytesFrom } from '../../../../server/lib/bytes.js';
-import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta, Term } from '../../../../server/raft/types.js';
-import * as codec from '../../../../server/storage/codec/codec.js';
-import type { EngineOp } from '../../../../server/storage/engine/engine.js';
-import { appliedSubkey, logIndexOf, metaKey, stateSubkey } from '../../../../server/storage/codec/keys.js';
-import type { AppliedPoint } from '../../../../server/storage/member-store.js';
-import { openRecord } from '../../../../server/storage/codec/record.js';
+import type { ByteString } from '../../../../server/lib/bytes.ts';
+import { bytesFrom } from '../../../../server/lib/bytes.ts';
+import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta, Term } from '../../../../server/raft/types.ts';
+import * as codec from '../../../../server/storage/codec/codec.ts';
+import type { EngineOp } from '../../../../server/storage/engine/engine.ts';
+import { appliedSubkey, logIndexOf, metaKey, stateSubkey } from '../../../../server/storage/codec/keys.ts';
+import type { AppliedPoint } from '../../../../server/storage/member-store.ts';
+import { openRecord } from '../../../../server/storage/codec/record.ts';
 
 const META_PREFIX = 0x6d;
 const LOG_PREFIX = 0x6c;

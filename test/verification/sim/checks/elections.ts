@@ -2,12 +2,12 @@
  * Checks elections. Each term has at most one leader, elected by a quorum. A new leader has all previously committed
  * entries. A vote, including a candidate's own, is durable before it is sent and never changes within its term.
  */
-import { describeMessage } from '../../../server/raft/describe.js';
-import type { Message, NodeId, Term, VoteRequest, VoteResponse } from '../../../../server/raft/types.js';
-import type { CoreView } from '../../../../server/raft/raft.js';
-import type { Committed } from './committed.js';
-import type { DurableImage } from './durable-image.js';
-import type { Report } from './check-report.js';
+import { describeMessage } from '../../../server/raft/describe.ts';
+import type { Message, NodeId, Term, VoteRequest, VoteResponse } from '../../../../server/raft/types.ts';
+import type { CoreView } from '../../../../server/raft/raft.ts';
+import type { Committed } from './committed.ts';
+import type { DurableImage } from './durable-image.ts';
+import type { Report } from './check-report.ts';
 
 export class ElectionChecks {
   readonly #report: Report;

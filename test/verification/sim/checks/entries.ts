@@ -2,12 +2,12 @@
  * All entries that were ever durable on any member, by term and index. Checks Raft's Log Matching property: a term and
  * index identify one entry, which always has the same predecessor.
  */
-import type { Entry, EntryId, LogIndex, Term } from '../../../../server/raft/types.js';
-import { decodeStored } from '../../../../server/storage/codec/codec.js';
-import { decodeEntry } from '../../../../server/storage/codec/entry-codec.js';
-import { openRecord } from '../../../../server/storage/codec/record.js';
-import type { EntryDecoder } from './durable-image.js';
-import type { Report } from './check-report.js';
+import type { Entry, EntryId, LogIndex, Term } from '../../../../server/raft/types.ts';
+import { decodeStored } from '../../../../server/storage/codec/codec.ts';
+import { decodeEntry } from '../../../../server/storage/codec/entry-codec.ts';
+import { openRecord } from '../../../../server/storage/codec/record.ts';
+import type { EntryDecoder } from './durable-image.ts';
+import type { Report } from './check-report.ts';
 
 const STEP = 2 ** 32;
 

@@ -2,7 +2,7 @@
  * Wraps a member's grant API to detect lost wakeups. After every step, no waiter or observer may still be blocked on a
  * condition that the member's own state already satisfies.
  */
-import type { Header, RequestOptions } from '../../../../server/member/member.js';
+import type { Header, RequestOptions } from '../../../../server/member/member.ts';
 import type {
   AcquireReply,
   AwaitRequest,
@@ -11,17 +11,17 @@ import type {
   GrantMember,
   QueueReply,
   RankedReply,
-} from '../../../../server/member/grant-member.js';
-import type { Ranking } from '../../../../server/member/grant-ranking.js';
-import type { RaftNode } from '../../../../server/node/raft-node.js';
+} from '../../../../server/member/grant-member.ts';
+import type { Ranking } from '../../../../server/member/grant-ranking.ts';
+import type { RaftNode } from '../../../../server/node/raft-node.ts';
 import type {
   GrantAcquireCommand,
   GrantForceCommand,
   GrantProclaimCommand,
   GrantReleaseCommand,
-} from '../../../../server/state/model/command.js';
-import type { Report } from './check-report.js';
-import type { GrantRecords } from '../world/workload-deps.js';
+} from '../../../../server/state/model/command.ts';
+import type { Report } from './check-report.ts';
+import type { GrantRecords } from '../world/workload-deps.ts';
 
 export interface GrantWaitsDeps {
   readonly node: RaftNode;

@@ -2,13 +2,13 @@
  * Feeds each committed entry to the grant specification and compares the results. Also records which token-guarded
  * writes took effect. test/verification/checkers/grant-checker.ts compares the clients' responses with these records at the end.
  */
-import type { Command, TxnCommand } from '../../../../server/state/model/command.js';
-import type { Applied } from '../../../../server/state/model/result.js';
-import { type GrantLife, GrantSpec } from '../../checkers/grant-spec.js';
-import type { Report } from './check-report.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { SessionChecks } from './sessions.js';
-import type { GrantRecords, GuardedWrite } from '../world/workload-deps.js';
+import type { Command, TxnCommand } from '../../../../server/state/model/command.ts';
+import type { Applied } from '../../../../server/state/model/result.ts';
+import { type GrantLife, GrantSpec } from '../../checkers/grant-spec.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
+import type { SessionChecks } from './sessions.ts';
+import type { GrantRecords, GuardedWrite } from '../world/workload-deps.ts';
 
 export class GrantChecks implements GrantRecords {
   readonly #report: Report;

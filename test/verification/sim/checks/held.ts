@@ -4,15 +4,15 @@
  * exceptions: a forced release, and another process's release or shortening of an expiring lock. Also checks that a grant is not released while its work runs, that tokens
  * match the log, and that a guarded write takes effect only with a current token.
  */
-import type { Command, TxnCommand, TxnOp } from '../../../../server/state/model/command.js';
-import type { GrantView } from '../../../../server/state/grant/grant-table.js';
-import { type GrantEntry, hasToken, isHeld } from '../../../../server/state/model/grant-entry.js';
-import type { Applied } from '../../../../server/state/model/result.js';
-import type { Report } from './check-report.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import { extendedToken } from './lock-durations.js';
-import type { GuardedTxn, HeldRecords, HeldEnd, Holding, AccessRequest } from '../world/workload-deps.js';
-import { SHARED_OWNER } from '../world/workload-deps.js';
+import type { Command, TxnCommand, TxnOp } from '../../../../server/state/model/command.ts';
+import type { GrantView } from '../../../../server/state/grant/grant-table.ts';
+import { type GrantEntry, hasToken, isHeld } from '../../../../server/state/model/grant-entry.ts';
+import type { Applied } from '../../../../server/state/model/result.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
+import { extendedToken } from './lock-durations.ts';
+import type { GuardedTxn, HeldRecords, HeldEnd, Holding, AccessRequest } from '../world/workload-deps.ts';
+import { SHARED_OWNER } from '../world/workload-deps.ts';
 
 /** Matches the name prefixes that the SDK's recipes use. Cron names are in their own namespace. */
 const KINDS = /^(?:mutex|rwLock|semaphore|election|\0cron)\//;

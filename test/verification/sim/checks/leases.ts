@@ -2,19 +2,19 @@
  * Feeds each committed entry to the lease specification, and checks that leases expire on time under a leader that has
  * a quorum. test/verification/checkers/lease-checker.ts checks the clients' responses at the end.
  */
-import type { ByteString } from '../../../../server/lib/bytes.js';
-import type { RaftNode } from '../../../../server/node/raft-node.js';
-import type { PeerMessage } from '../../../../server/node/ports.js';
-import type { LogIndex, NodeId, Term } from '../../../../server/raft/types.js';
-import type { StateMachine } from '../../../../server/state/state-machine.js';
-import { getAll } from '../../../server/node/requests.js';
-import { LeaseLateness, type ProvenProgress } from '../../checkers/lease-lateness.js';
-import type { LeaseLife } from '../../checkers/lease-life.js';
-import { LeaseSpec } from '../../checkers/lease-spec.js';
-import type { Report } from './check-report.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { SessionChecks } from './sessions.js';
-import type { LeaseRecords } from '../world/workload-deps.js';
+import type { ByteString } from '../../../../server/lib/bytes.ts';
+import type { RaftNode } from '../../../../server/node/raft-node.ts';
+import type { PeerMessage } from '../../../../server/node/ports.ts';
+import type { LogIndex, NodeId, Term } from '../../../../server/raft/types.ts';
+import type { StateMachine } from '../../../../server/state/state-machine.ts';
+import { getAll } from '../../../server/node/requests.ts';
+import { LeaseLateness, type ProvenProgress } from '../../checkers/lease-lateness.ts';
+import type { LeaseLife } from '../../checkers/lease-life.ts';
+import { LeaseSpec } from '../../checkers/lease-spec.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
+import type { SessionChecks } from './sessions.ts';
+import type { LeaseRecords } from '../world/workload-deps.ts';
 
 export interface LeaseChecksDeps extends LeaseChecksOptions {
   readonly report: Report;

@@ -1,10 +1,10 @@
 /** Checks in true time that lock-delays end neither early nor late. The rules are in test/verification/checkers/lock-delays.ts. */
-import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
-import type { GrantView } from '../../../../server/state/grant/grant-table.js';
-import { LockDelays } from '../../checkers/lock-delays.js';
-import type { Report } from './check-report.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { LeaseChecks } from './leases.js';
+import type { GrantEntry } from '../../../../server/state/model/grant-entry.ts';
+import type { GrantView } from '../../../../server/state/grant/grant-table.ts';
+import { LockDelays } from '../../checkers/lock-delays.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
+import type { LeaseChecks } from './leases.ts';
 
 export class LockDelayChecks {
   readonly #report: Report;

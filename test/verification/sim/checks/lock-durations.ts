@@ -2,13 +2,13 @@
  * Checks in true time that expiring locks end neither early nor late. The durations come from the commands, and not from
  * the state machine's deadlines.
  */
-import type { Command } from '../../../../server/state/model/command.js';
-import { isHeld } from '../../../../server/state/model/grant-entry.js';
-import type { LogMoment } from '../../checkers/lease-life.js';
-import { overdueMs } from '../../checkers/lock-delays.js';
-import type { Report } from './check-report.js';
-import type { LeaseChecks } from './leases.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
+import type { Command } from '../../../../server/state/model/command.ts';
+import { isHeld } from '../../../../server/state/model/grant-entry.ts';
+import type { LogMoment } from '../../checkers/lease-life.ts';
+import { overdueMs } from '../../checkers/lock-delays.ts';
+import type { Report } from './check-report.ts';
+import type { LeaseChecks } from './leases.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
 
 interface Holder {
   readonly token: number;

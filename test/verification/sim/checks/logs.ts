@@ -3,15 +3,15 @@
  * entry. The hard state never goes back, and an append is durable before it is acknowledged. Each newly durable entry
  * is checked against its predecessor, so whole logs match by induction.
  */
-import type { RaftNode } from '../../../../server/node/raft-node.js';
-import { describeMessage } from '../../../server/raft/describe.js';
-import type { RaftStatus } from '../../../../server/raft/raft.js';
-import type { PeerStatus } from '../../../../server/raft/progress.js';
-import type { AppendResponse, LogIndex, NodeId, Term } from '../../../../server/raft/types.js';
-import type { Committed } from './committed.js';
-import type { DurableImage, LogChange } from './durable-image.js';
-import type { Entries } from './entries.js';
-import type { Report } from './check-report.js';
+import type { RaftNode } from '../../../../server/node/raft-node.ts';
+import { describeMessage } from '../../../server/raft/describe.ts';
+import type { RaftStatus } from '../../../../server/raft/raft.ts';
+import type { PeerStatus } from '../../../../server/raft/progress.ts';
+import type { AppendResponse, LogIndex, NodeId, Term } from '../../../../server/raft/types.ts';
+import type { Committed } from './committed.ts';
+import type { DurableImage, LogChange } from './durable-image.ts';
+import type { Entries } from './entries.ts';
+import type { Report } from './check-report.ts';
 
 /** The durable term, vote and log pointers of a member as of the last check. */
 interface Promised {

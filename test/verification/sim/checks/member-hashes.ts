@@ -2,10 +2,10 @@
  * Checks the state hashes that members use to detect divergence. All members must have the same hash at an index, so
  * there are no false alarms. Every entry that writes must change the hash, so no write escapes the comparison.
  */
-import type { LogIndex, NodeId } from '../../../../server/raft/types.js';
-import type { StateHashes } from '../../../../server/storage/state-hash.js';
-import type { Report } from './check-report.js';
-import type { ReferenceState } from './reference-state.js';
+import type { LogIndex, NodeId } from '../../../../server/raft/types.ts';
+import type { StateHashes } from '../../../../server/storage/state-hash.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceState } from './reference-state.ts';
 
 /** What the state hash check tracks for one process of a member. */
 export interface WatchedHashes {

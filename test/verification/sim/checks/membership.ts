@@ -2,14 +2,14 @@
  * Checks membership changes. Each change affects one member, at most one is uncommitted, and a leader proposes one only
  * after it has committed an entry of its own term. The stored configuration must match the log.
  */
-import type { CoreView } from '../../../../server/raft/raft.js';
-import { membersOf } from '../../../../server/raft/membership.js';
-import type { ConfState, Entry, EntryId, LogIndex, NodeId } from '../../../../server/raft/types.js';
-import type { Committed } from './committed.js';
-import type { DurableImage } from './durable-image.js';
-import type { Entries } from './entries.js';
-import type { ReferenceState } from './reference-state.js';
-import type { Report } from './check-report.js';
+import type { CoreView } from '../../../../server/raft/raft.ts';
+import { membersOf } from '../../../../server/raft/membership.ts';
+import type { ConfState, Entry, EntryId, LogIndex, NodeId } from '../../../../server/raft/types.ts';
+import type { Committed } from './committed.ts';
+import type { DurableImage } from './durable-image.ts';
+import type { Entries } from './entries.ts';
+import type { ReferenceState } from './reference-state.ts';
+import type { Report } from './check-report.ts';
 
 export class MembershipChecks {
   readonly #report: Report;

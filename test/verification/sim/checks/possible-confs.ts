@@ -1,5 +1,5 @@
-import type { ConfState } from '../../../../server/raft/types.js';
-import type { World } from '../world/world.js';
+import type { ConfState } from '../../../../server/raft/types.ts';
+import type { World } from '../world/world.ts';
 
 /**
  * Returns every configuration that is or may yet be in effect: the committed one, and the uncommitted ones in any log

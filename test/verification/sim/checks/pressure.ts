@@ -1,8 +1,8 @@
 /** Checks the runs with a full store: members compact only under pressure, and new jobs never overfill the heap. */
-import type { StateMachine } from '../../../../server/state/state-machine.js';
-import type { FullStore } from '../plan/draw-full-store.js';
-import type { Report } from './check-report.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
+import type { StateMachine } from '../../../../server/state/state-machine.ts';
+import type { FullStore } from '../plan/draw-full-store.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
 
 /** Members compact from this fraction of the alarm's level on. */
 const PRESSURE_SHARE = 0.9;

@@ -2,21 +2,21 @@
  * The expected state after each committed entry. It comes from a separate state machine that applies the committed log
  * once, in order, with no disk, crash or snapshot. Every member's state at an index must equal it.
  */
-import { decodeCommand } from '../../../../server/node/codec/command-codec.js';
-import { commandsIn } from '../../../../server/node/codec/entry-batch.js';
-import type { ConfState, LogIndex, Term } from '../../../../server/raft/types.js';
-import type { AuthView } from '../../../../server/state/auth/auth-table.js';
-import type { Caller } from '../../../../server/state/model/caller.js';
-import type { Command, Stamp } from '../../../../server/state/model/command.js';
-import type { Applied, Event, MemberInfo } from '../../../../server/state/model/result.js';
-import { StateMachine } from '../../../../server/state/state-machine.js';
-import { StateRebuild } from '../../../../server/state/state-rebuild.js';
-import type { MemberBootstrap } from '../../../../server/storage/open-member-store.js';
-import type { WatchHistory } from '../../checkers/watch-record.js';
-import type { Committed } from './committed.js';
-import type { Entries } from './entries.js';
-import type { Report } from './check-report.js';
-import { describeAlarms, hashOfAuth, hashOfGrants, hashOfLeases, hashOfSessions, StateHash } from './state-hash.js';
+import { decodeCommand } from '../../../../server/node/codec/command-codec.ts';
+import { commandsIn } from '../../../../server/node/codec/entry-batch.ts';
+import type { ConfState, LogIndex, Term } from '../../../../server/raft/types.ts';
+import type { AuthView } from '../../../../server/state/auth/auth-table.ts';
+import type { Caller } from '../../../../server/state/model/caller.ts';
+import type { Command, Stamp } from '../../../../server/state/model/command.ts';
+import type { Applied, Event, MemberInfo } from '../../../../server/state/model/result.ts';
+import { StateMachine } from '../../../../server/state/state-machine.ts';
+import { StateRebuild } from '../../../../server/state/state-rebuild.ts';
+import type { MemberBootstrap } from '../../../../server/storage/open-member-store.ts';
+import type { WatchHistory } from '../../checkers/watch-record.ts';
+import type { Committed } from './committed.ts';
+import type { Entries } from './entries.ts';
+import type { Report } from './check-report.ts';
+import { describeAlarms, hashOfAuth, hashOfGrants, hashOfLeases, hashOfSessions, StateHash } from './state-hash.ts';
 
 const COMPACTION_KEYS = 1000;
 

@@ -3,14 +3,14 @@
  * exactly when the model denies it. The workload uses `since` to check that a successful read was permitted at some
  * time during the call.
  */
-import type { Caller } from '../../../../server/state/model/caller.js';
-import { MEMBER } from '../../../../server/state/model/caller.js';
-import type { Permission } from '../../../../server/state/model/auth-records.js';
-import type { Compare, RangeQuery, TxnCommand, TxnOp } from '../../../../server/state/model/command.js';
-import type { KeyRange } from '../../../../server/state/model/key-range.js';
-import type { StateMachine } from '../../../../server/state/state-machine.js';
-import type { Report } from './check-report.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
+import type { Caller } from '../../../../server/state/model/caller.ts';
+import { MEMBER } from '../../../../server/state/model/caller.ts';
+import type { Permission } from '../../../../server/state/model/auth-records.ts';
+import type { Compare, RangeQuery, TxnCommand, TxnOp } from '../../../../server/state/model/command.ts';
+import type { KeyRange } from '../../../../server/state/model/key-range.ts';
+import type { StateMachine } from '../../../../server/state/state-machine.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
 
 /** The combined permissions of a user's roles. */
 interface UserRights {

@@ -2,11 +2,11 @@
  * Feeds each committed entry to the session specification, and counts how often each session write took effect. At the
  * end, the workload compares the outcomes that the SDK reported with these counts.
  */
-import { SessionSpec } from '../../checkers/session-spec.js';
-import type { Report } from './check-report.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { SessionRecords } from '../world/workload-deps.js';
-import { markOf } from './write-marks.js';
+import { SessionSpec } from '../../checkers/session-spec.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
+import type { SessionRecords } from '../world/workload-deps.ts';
+import { markOf } from './write-marks.ts';
 
 export class SessionChecks implements SessionRecords {
   readonly #report: Report;

@@ -3,11 +3,11 @@
  * only within the reserve's bounds. No other entry fails with NO_SPACE. The check tracks the alarms, the size of the keys
  * and the use of the reserve itself, from the committed log.
  */
-import type { Command, PlainOp, ReserveUse, TxnOp } from '../../../../server/state/model/command.js';
-import type { Event } from '../../../../server/state/model/result.js';
-import { Tally } from '../workload/tally.js';
-import type { Report } from './check-report.js';
-import type { ReferenceEntry, ReferenceState } from './reference-state.js';
+import type { Command, PlainOp, ReserveUse, TxnOp } from '../../../../server/state/model/command.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
+import { Tally } from '../workload/tally.ts';
+import type { Report } from './check-report.ts';
+import type { ReferenceEntry, ReferenceState } from './reference-state.ts';
 
 const MIB = 1024 * 1024;
 /** By how much the keys may grow during an alarm, and how much may be written between two compactions. */

@@ -2,16 +2,16 @@
  * An incremental hash of a store's current keys: an order-independent sum over the key-value pairs. Each event
  * subtracts the old version of its key and adds the new one.
  */
-import type { AlarmView } from '../../../../server/state/alarms.js';
-import type { AuthView } from '../../../../server/state/auth/auth-table.js';
-import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
-import type { GrantView } from '../../../../server/state/grant/grant-table.js';
-import type { LeaseView } from '../../../../server/state/lease/lease-table.js';
-import type { Event, KeyValue, SessionInfo } from '../../../../server/state/model/result.js';
-import type { KeptReply } from '../../../../server/state/session/session.js';
-import type { SessionView } from '../../../../server/state/session/session-table.js';
-import type { StateMachine } from '../../../../server/state/state-machine.js';
-import { getAll } from '../../../server/node/requests.js';
+import type { AlarmView } from '../../../../server/state/alarms.ts';
+import type { AuthView } from '../../../../server/state/auth/auth-table.ts';
+import type { GrantEntry } from '../../../../server/state/model/grant-entry.ts';
+import type { GrantView } from '../../../../server/state/grant/grant-table.ts';
+import type { LeaseView } from '../../../../server/state/lease/lease-table.ts';
+import type { Event, KeyValue, SessionInfo } from '../../../../server/state/model/result.ts';
+import type { KeptReply } from '../../../../server/state/session/session.ts';
+import type { SessionView } from '../../../../server/state/session/session-table.ts';
+import type { StateMachine } from '../../../../server/state/state-machine.ts';
+import { getAll } from '../../../server/node/requests.ts';
 
 export class StateHash {
   #high = 0;

@@ -2,13 +2,13 @@
  * Checks that a member's state at its applied index equals the reference state, also after restarts and snapshots. It
  * follows that all entries, including rejected ones, are applied exactly once and in order, and that members agree.
  */
-import type { RaftNode } from '../../../../server/node/raft-node.js';
-import type { LogIndex, NodeId } from '../../../../server/raft/types.js';
-import type { StateMachine } from '../../../../server/state/state-machine.js';
-import type { Committed } from './committed.js';
-import type { ReferenceState } from './reference-state.js';
-import type { Report } from './check-report.js';
-import { describeAlarms, hashOfAuth, hashOfGrants, hashOfLeases, hashOfSessions, StateHash } from './state-hash.js';
+import type { RaftNode } from '../../../../server/node/raft-node.ts';
+import type { LogIndex, NodeId } from '../../../../server/raft/types.ts';
+import type { StateMachine } from '../../../../server/state/state-machine.ts';
+import type { Committed } from './committed.ts';
+import type { ReferenceState } from './reference-state.ts';
+import type { Report } from './check-report.ts';
+import { describeAlarms, hashOfAuth, hashOfGrants, hashOfLeases, hashOfSessions, StateHash } from './state-hash.ts';
 
 /** What the state check tracks for one process of a member. */
 export interface WatchedState {

@@ -3,31 +3,31 @@
  * its responses. ../README.md lists the checks. Each member also runs the Raft core's own assertions
  * (server/raft/invariants.ts), whose failures are reported as `invariant`.
  */
-import type { RaftNode } from '../../../../server/node/raft-node.js';
-import type { ConfState, LogIndex, Message, NodeId, Role, Term } from '../../../../server/raft/types.js';
-import type { MemberBootstrap } from '../../../../server/storage/open-member-store.js';
-import { Committed } from './committed.js';
-import type { DurableImage } from './durable-image.js';
-import { Entries } from './entries.js';
-import { ReferenceState } from './reference-state.js';
-import type { Report } from './check-report.js';
-import { AnswerChecks } from './answers.js';
-import { CommitChecks } from './commits.js';
-import { CronChecks } from './cron.js';
-import { ElectionChecks } from './elections.js';
-import { GrantChecks } from './grants.js';
-import { HeldChecks } from './held.js';
-import { LeaseChecks, type LeaseChecksOptions } from './leases.js';
-import { LockDelayChecks } from './lock-delays.js';
-import { LockDurationChecks } from './lock-durations.js';
-import { LogChecks } from './logs.js';
-import { MembershipChecks } from './membership.js';
-import { RightsChecks } from './rights.js';
-import { SessionChecks } from './sessions.js';
-import { SpaceChecks } from './space.js';
-import { StateHash } from './state-hash.js';
-import { StateChecks, type WatchedState } from './state.js';
-import { MemberHashChecks } from './member-hashes.js';
+import type { RaftNode } from '../../../../server/node/raft-node.ts';
+import type { ConfState, LogIndex, Message, NodeId, Role, Term } from '../../../../server/raft/types.ts';
+import type { MemberBootstrap } from '../../../../server/storage/open-member-store.ts';
+import { Committed } from './committed.ts';
+import type { DurableImage } from './durable-image.ts';
+import { Entries } from './entries.ts';
+import { ReferenceState } from './reference-state.ts';
+import type { Report } from './check-report.ts';
+import { AnswerChecks } from './answers.ts';
+import { CommitChecks } from './commits.ts';
+import { CronChecks } from './cron.ts';
+import { ElectionChecks } from './elections.ts';
+import { GrantChecks } from './grants.ts';
+import { HeldChecks } from './held.ts';
+import { LeaseChecks, type LeaseChecksOptions } from './leases.ts';
+import { LockDelayChecks } from './lock-delays.ts';
+import { LockDurationChecks } from './lock-durations.ts';
+import { LogChecks } from './logs.ts';
+import { MembershipChecks } from './membership.ts';
+import { RightsChecks } from './rights.ts';
+import { SessionChecks } from './sessions.ts';
+import { SpaceChecks } from './space.ts';
+import { StateHash } from './state-hash.ts';
+import { StateChecks, type WatchedState } from './state.ts';
+import { MemberHashChecks } from './member-hashes.ts';
 
 /** One process of a member, with its Raft state as of the last check. */
 export interface Watched extends WatchedState {

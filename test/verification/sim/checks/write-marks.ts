@@ -2,8 +2,8 @@
  * A mark identifies one write of a run, both in a client's call and in the log. A put is marked by its unique value,
  * and a delete by a unique range end.
  */
-import type { Call } from '../../checkers/operation.js';
-import type { Command } from '../../../../server/state/model/command.js';
+import type { Call } from '../../checkers/operation.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
 
 /** Returns a unique range end for deleting `key`. The range contains no other key of the workload. */
 export function markedEnd(key: string, token: string): string {

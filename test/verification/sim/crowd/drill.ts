@@ -1,11 +1,11 @@
 /** A crowd drill: early withdrawals from the queue of one lock race with its grants and with a fault. */
-import { type Client, connect, type Grant, type QuorateError } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { between, pick, withSeededIds } from '../../../../testing/virtual/draws.js';
-import { type CrowdScenario, drawCrowd } from '../plan/draw-crowd.js';
-import { Tally } from '../workload/tally.js';
-import type { Finding, SdkProcess, Workload, WorkloadDeps } from '../world/workload-deps.js';
-import type { World } from '../world/world.js';
+import { type Client, connect, type Grant, type QuorateError } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { between, pick, withSeededIds } from '../../../../testing/virtual/draws.ts';
+import { type CrowdScenario, drawCrowd } from '../plan/draw-crowd.ts';
+import { Tally } from '../workload/tally.ts';
+import type { Finding, SdkProcess, Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import type { World } from '../world/world.ts';
 
 const CLIENTS = 3;
 const CALLS = 200;

@@ -1,5 +1,5 @@
 /** The limits on the events of a search, which make its state space finite. */
-import type { ConfChange } from '../../../../server/raft/membership.js';
+import type { ConfChange } from '../../../../server/raft/membership.ts';
 
 export interface Bounds {
   /** The number of initial voters, whose IDs start at 1. */

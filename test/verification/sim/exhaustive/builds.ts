@@ -1,9 +1,9 @@
 /** The member implementations to search: the real one, and mutants with one bug each that the search must find. */
-import type { Ready } from '../../../../server/raft/ready.js';
-import { Raft } from '../../../../server/raft/raft.js';
-import type { Message, NodeId } from '../../../../server/raft/types.js';
-import { type DiskSave, FakeDisk } from '../../../server/raft/fake-disk.js';
-import type { Build } from './member.js';
+import type { Ready } from '../../../../server/raft/ready.ts';
+import { Raft } from '../../../../server/raft/raft.ts';
+import type { Message, NodeId } from '../../../../server/raft/types.ts';
+import { type DiskSave, FakeDisk } from '../../../server/raft/fake-disk.ts';
+import type { Build } from './member.ts';
 
 export const SOUND: Build = {
   createRaft: (config, init, random) => new Raft(config, init, random),

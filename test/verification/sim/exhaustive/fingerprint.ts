@@ -4,12 +4,12 @@
  *
  * Reading some of that state mutates the member, so the member must not be used afterward.
  */
-import type { Core } from '../../../../server/raft/core.js';
-import { describeConf, describeEntry, describeHardState, describeMessage } from '../../../server/raft/describe.js';
-import type { Progress } from '../../../../server/raft/progress.js';
-import type { Entry, LogIndex } from '../../../../server/raft/types.js';
-import type { DiskImage } from '../../../server/raft/fake-disk.js';
-import type { Member, PendingSave } from './member.js';
+import type { Core } from '../../../../server/raft/core.ts';
+import { describeConf, describeEntry, describeHardState, describeMessage } from '../../../server/raft/describe.ts';
+import type { Progress } from '../../../../server/raft/progress.ts';
+import type { Entry, LogIndex } from '../../../../server/raft/types.ts';
+import type { DiskImage } from '../../../server/raft/fake-disk.ts';
+import type { Member, PendingSave } from './member.ts';
 
 export function takeFingerprint(member: Member): string {
   const { core, saving, disk, handedHardState, durableHardState, lastSaveId } = member;

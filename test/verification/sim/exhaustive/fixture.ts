@@ -1,7 +1,7 @@
 /** Runs searches that are small enough for a test. */
-import type { Bounds } from './bounds.js';
-import { SOUND } from './builds.js';
-import { Search, type SearchResult } from './search.js';
+import type { Bounds } from './bounds.ts';
+import { SOUND } from './builds.ts';
+import { Search, type SearchResult } from './search.ts';
 
 export const STATES_MAX = 200_000;
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { Frontier } from './frontier.js';
-import { Visited, highShare, lowShare } from './visited.js';
+import { Frontier } from './frontier.ts';
+import { Visited, highShare, lowShare } from './visited.ts';
 
 test("the model checker's queue returns states in insertion order, even across its internal memory chunks", () => {
   const frontier = new Frontier();

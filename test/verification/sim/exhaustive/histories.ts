@@ -2,11 +2,11 @@
  * The history variables of the model check: the leader of each term and the committed entries. They are part of the
  * cluster state, so that they survive crashes. This module checks Raft's safety properties against them at every step.
  */
-import { assert } from '../../../../common/assert.js';
-import { quorumSize } from '../../../../server/raft/quorum.js';
-import type { NodeId, Term } from '../../../../server/raft/types.js';
-import type { Logs } from './logs.js';
-import type { MemberState, Step } from './member-graph.js';
+import { assert } from '../../../../common/assert.ts';
+import { quorumSize } from '../../../../server/raft/quorum.ts';
+import type { NodeId, Term } from '../../../../server/raft/types.ts';
+import type { Logs } from './logs.ts';
+import type { MemberState, Step } from './member-graph.ts';
 
 interface CommittedEntry {
   readonly entry: string;

@@ -1,7 +1,7 @@
 /** The events that a member can receive. */
-import { describeMessage } from '../../../server/raft/describe.js';
-import type { ConfChange } from '../../../../server/raft/membership.js';
-import type { Message } from '../../../../server/raft/types.js';
+import { describeMessage } from '../../../server/raft/describe.ts';
+import type { ConfChange } from '../../../../server/raft/membership.ts';
+import type { Message } from '../../../../server/raft/types.ts';
 
 export type LivingInput =
   /** A forced campaign skips the pre-vote and ignores a live leader. */

@@ -1,6 +1,6 @@
 /** Interns Raft logs, so that equal logs are the same object. */
-import { describeEntry } from '../../../server/raft/describe.js';
-import type { Entry, Term } from '../../../../server/raft/types.js';
+import { describeEntry } from '../../../server/raft/describe.ts';
+import type { Entry, Term } from '../../../../server/raft/types.ts';
 
 export interface Log {
   readonly number: number;

@@ -1,14 +1,14 @@
 /**
- * node --import tsx test/verification/sim/exhaustive/main.ts [--states N] [--only elections|forced|succession|membership]
+ * node test/verification/sim/exhaustive/main.ts [--states N] [--only elections|forced|succession|membership]
  *
  * Searches each space of searches.ts until it is exhausted or N states were seen (default 12,000,000; 60 bytes of
  * memory each). The last line has the totals. On a violation, it prints the shortest counterexample and exits with 1.
  */
 import { parseArgs } from 'node:util';
-import { SOUND } from './builds.js';
-import { type Progress, Search, type SearchResult } from './search.js';
-import { SEARCHES, type SearchName } from './searches.js';
-import { formatViolation } from './trace.js';
+import { SOUND } from './builds.ts';
+import { type Progress, Search, type SearchResult } from './search.ts';
+import { SEARCHES, type SearchName } from './searches.ts';
+import { formatViolation } from './trace.ts';
 
 const { values } = parseArgs({
   options: { states: { type: 'string', default: '12000000' }, only: { type: 'string' } },

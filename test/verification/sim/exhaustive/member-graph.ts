@@ -4,14 +4,14 @@
  * new member the inputs that first led to the state and then applying the new input.
  */
 import { createHash } from 'node:crypto';
-import { InvariantError, assert } from '../../../../common/assert.js';
-import { describeMessage } from '../../../server/raft/describe.js';
-import type { LogIndex, Message, NodeId, Role, Term } from '../../../../server/raft/types.js';
-import type { DiskImage } from '../../../server/raft/fake-disk.js';
-import { takeFingerprint } from './fingerprint.js';
-import { type Input, type LivingInput, describeInput } from './input.js';
-import { type Log, Logs } from './logs.js';
-import { type Build, Member } from './member.js';
+import { InvariantError, assert } from '../../../../common/assert.ts';
+import { describeMessage } from '../../../server/raft/describe.ts';
+import type { LogIndex, Message, NodeId, Role, Term } from '../../../../server/raft/types.ts';
+import type { DiskImage } from '../../../server/raft/fake-disk.ts';
+import { takeFingerprint } from './fingerprint.ts';
+import { type Input, type LivingInput, describeInput } from './input.ts';
+import { type Log, Logs } from './logs.ts';
+import { type Build, Member } from './member.ts';
 
 export interface MemberState {
   readonly number: number;

@@ -3,17 +3,17 @@
  * It checks all single-member invariants after every call. Work that needs no sync happens immediately, because
  * delaying it could only delay messages, which the network model already does.
  */
-import { assert } from '../../../../common/assert.js';
-import type { RaftConfig } from '../../../../server/raft/config.js';
-import type { Core } from '../../../../server/raft/core.js';
-import { checkState, checkStep } from '../../../../server/raft/invariants.js';
-import type { Raft, RaftStatus } from '../../../../server/raft/raft.js';
-import type { Ready } from '../../../../server/raft/ready.js';
-import type { Entry, HardState, Message, NodeId, Term } from '../../../../server/raft/types.js';
-import { ClusterChecks } from '../../../server/raft/cluster-checks.js';
-import type { DiskImage, FakeDisk } from '../../../server/raft/fake-disk.js';
-import type { LivingInput } from './input.js';
-import { type CreateRaft, openRaft } from './open-raft.js';
+import { assert } from '../../../../common/assert.ts';
+import type { RaftConfig } from '../../../../server/raft/config.ts';
+import type { Core } from '../../../../server/raft/core.ts';
+import { checkState, checkStep } from '../../../../server/raft/invariants.ts';
+import type { Raft, RaftStatus } from '../../../../server/raft/raft.ts';
+import type { Ready } from '../../../../server/raft/ready.ts';
+import type { Entry, HardState, Message, NodeId, Term } from '../../../../server/raft/types.ts';
+import { ClusterChecks } from '../../../server/raft/cluster-checks.ts';
+import type { DiskImage, FakeDisk } from '../../../server/raft/fake-disk.ts';
+import type { LivingInput } from './input.ts';
+import { type CreateRaft, openRaft } from './open-raft.ts';
 
 /** The size limits are never reached. Other tests cover them, and here they would only multiply the states. */
 const SETTINGS: Omit<RaftConfig, 'id' | 'boot'> = {

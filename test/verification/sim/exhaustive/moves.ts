@@ -1,9 +1,9 @@
 /** Enumerates the inputs that a member can receive next, and how much of the search bounds each one uses. */
-import { assert } from '../../../../common/assert.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import type { Bounds } from './bounds.js';
-import { USED, countOf, crashOf, crashesOf, hasCrashed } from './budget.js';
-import type { MemberGraph, MemberState } from './member-graph.js';
+import { assert } from '../../../../common/assert.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import type { Bounds } from './bounds.ts';
+import { USED, countOf, crashOf, crashesOf, hasCrashed } from './budget.ts';
+import type { MemberGraph, MemberState } from './member-graph.ts';
 
 /** Receives an enabled input's number and the budget that is used after it (see budget.ts). */
 export type Offer = (inputNumber: number, used: number) => void;

@@ -2,11 +2,11 @@
  * Exposes the private `Core` of a `Raft`, which the search needs in order to compare complete states. It captures the
  * core by wrapping `resetElectionTimeout`, which the constructor calls. Behavior and production code are unchanged.
  */
-import { assert } from '../../../../common/assert.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { RaftConfig } from '../../../../server/raft/config.js';
-import { Core, type RaftInit } from '../../../../server/raft/core.js';
-import type { Raft } from '../../../../server/raft/raft.js';
+import { assert } from '../../../../common/assert.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { RaftConfig } from '../../../../server/raft/config.ts';
+import { Core, type RaftInit } from '../../../../server/raft/core.ts';
+import type { Raft } from '../../../../server/raft/raft.ts';
 
 export type CreateRaft = (config: RaftConfig, init: RaftInit, random: Random) => Raft;
 

@@ -3,11 +3,11 @@
  * exhausted, so the test requires only that there is no violation and that the search reached interesting states.
  */
 import { describe, expect, test } from 'vitest';
-import { SOUND } from './builds.js';
-import { Search } from './search.js';
-import { SEARCHES, type SearchName } from './searches.js';
-import { formatViolation } from './trace.js';
-import { needsNightly } from '../../../harness/requirements.js';
+import { SOUND } from './builds.ts';
+import { Search } from './search.ts';
+import { SEARCHES, type SearchName } from './searches.ts';
+import { formatViolation } from './trace.ts';
+import { needsNightly } from '../../../harness/requirements.ts';
 
 describe.runIf(needsNightly())('the Raft model checker on large state spaces', () => {
   test.each<{ name: SearchName; statesMax: number; depth: number; termsLed: number; committed: number }>([

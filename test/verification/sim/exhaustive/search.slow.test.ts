@@ -3,9 +3,9 @@
  * unoptimized search.
  */
 import { describe, expect, test } from 'vitest';
-import type { Message, NodeId } from '../../../../server/raft/types.js';
-import type { DiskImage } from '../../../server/raft/fake-disk.js';
-import type { Bounds } from './bounds.js';
+import type { Message, NodeId } from '../../../../server/raft/types.ts';
+import type { DiskImage } from '../../../server/raft/fake-disk.ts';
+import type { Bounds } from './bounds.ts';
 import {
   CREDULOUS_LEADER,
   DOUBLE_COUNTING_CANDIDATE,
@@ -15,13 +15,13 @@ import {
   LYING_DISK,
   SOUND,
   withoutDurabilityCheck,
-} from './builds.js';
-import { searched, STATES_MAX, STILL } from './fixture.js';
-import type { History } from './histories.js';
-import type { LivingInput } from './input.js';
-import { type MemberGraph, type MemberState, inputsTo } from './member-graph.js';
-import { Search, type SearchResult } from './search.js';
-import { formatViolation } from './trace.js';
+} from './builds.ts';
+import { searched, STATES_MAX, STILL } from './fixture.ts';
+import type { History } from './histories.ts';
+import type { LivingInput } from './input.ts';
+import { type MemberGraph, type MemberState, inputsTo } from './member-graph.ts';
+import { Search, type SearchResult } from './search.ts';
+import { formatViolation } from './trace.ts';
 
 describe('the Raft model checker with an injected bug', () => {
   const elections = { campaigns: 2, crashes: 1 } as const;

@@ -3,17 +3,17 @@
  * proposals, message deliveries, disk writes and crashes. A lost message is one that is never delivered. Every step is
  * checked, so the first violation found has a shortest trace.
  */
-import { InvariantError, assert } from '../../../../common/assert.js';
-import type { ConfState } from '../../../../server/raft/types.js';
-import type { DiskImage } from '../../../server/raft/fake-disk.js';
-import type { Bounds } from './bounds.js';
-import { Frontier } from './frontier.js';
-import { type History, Histories } from './histories.js';
-import type { Build } from './member.js';
-import { MemberGraph, type MemberState } from './member-graph.js';
-import { Moves } from './moves.js';
-import { NOTHING_TAKEN, Stage } from './stage.js';
-import { Visited } from './visited.js';
+import { InvariantError, assert } from '../../../../common/assert.ts';
+import type { ConfState } from '../../../../server/raft/types.ts';
+import type { DiskImage } from '../../../server/raft/fake-disk.ts';
+import type { Bounds } from './bounds.ts';
+import { Frontier } from './frontier.ts';
+import { type History, Histories } from './histories.ts';
+import type { Build } from './member.ts';
+import { MemberGraph, type MemberState } from './member-graph.ts';
+import { Moves } from './moves.ts';
+import { NOTHING_TAKEN, Stage } from './stage.ts';
+import { Visited } from './visited.ts';
 
 export interface SearchOptions {
   readonly bounds: Bounds;

@@ -1,6 +1,6 @@
 /** The named state spaces of the model check. */
-import type { ConfChange } from '../../../../server/raft/membership.js';
-import type { Bounds } from './bounds.js';
+import type { ConfChange } from '../../../../server/raft/membership.ts';
+import type { Bounds } from './bounds.ts';
 
 const THREE = { voters: 3, spares: 0, confChanges: [] } as const;
 

@@ -1,8 +1,8 @@
 /** Checks every state of the Raft core within small bounds. */
 import { describe, expect, test } from 'vitest';
-import { SOUND } from './builds.js';
-import { searched, STATES_MAX, STILL } from './fixture.js';
-import { Search } from './search.js';
+import { SOUND } from './builds.ts';
+import { searched, STATES_MAX, STILL } from './fixture.ts';
+import { Search } from './search.ts';
 
 describe('the Raft model checker on small state spaces', () => {
   test.each([

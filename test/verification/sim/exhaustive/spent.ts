@@ -3,8 +3,8 @@
  * hundredfold. The rules depend on this Raft implementation, so they are verified: the search delivers such a message
  * to the core before dropping it, and a test compares whole state spaces with and without the reduction.
  */
-import type { Message, Term } from '../../../../server/raft/types.js';
-import type { MemberState } from './member-graph.js';
+import type { Message, Term } from '../../../../server/raft/types.ts';
+import type { MemberState } from './member-graph.ts';
 
 export interface Outlook {
   /** The highest term that any member can still reach. */

@@ -3,13 +3,13 @@
  * state (member-graph.ts), the history (histories.ts), the used budget (budget.ts), and the in-flight messages in no
  * particular order.
  */
-import { assert } from '../../../../common/assert.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import type { History, Histories } from './histories.js';
-import type { MemberGraph, MemberState, Step } from './member-graph.js';
-import type { Moves } from './moves.js';
-import { type Outlook, isSpent } from './spent.js';
-import { highShare, lowShare } from './visited.js';
+import { assert } from '../../../../common/assert.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import type { History, Histories } from './histories.ts';
+import type { MemberGraph, MemberState, Step } from './member-graph.ts';
+import type { Moves } from './moves.ts';
+import { type Outlook, isSpent } from './spent.ts';
+import { highShare, lowShare } from './visited.ts';
 
 /** The capacity of a row, far above what any state has needed. */
 const ROW_MAX = 4096;

@@ -1,8 +1,8 @@
 /** Formats a counterexample as a readable trace. */
-import { describeMessage } from '../../../server/raft/describe.js';
-import { describeInput } from './input.js';
-import type { MemberGraph, MemberState } from './member-graph.js';
-import type { Action, Violation } from './search.js';
+import { describeMessage } from '../../../server/raft/describe.ts';
+import { describeInput } from './input.ts';
+import type { MemberGraph, MemberState } from './member-graph.ts';
+import type { Action, Violation } from './search.ts';
 
 export function formatViolation(graph: MemberGraph, violation: Violation): readonly string[] {
   const steps = violation.path.flatMap((action, place) => formatAction(graph, action, place + 1));

@@ -2,7 +2,7 @@
  * The set of visited states, stored as 64-bit hashes as in the TLC model checker. With n states, the probability that a
  * collision hides a state is about n^2 / 2^65, which is below 1 in 1,000 for a hundred million states.
  */
-import { assert } from '../../../../common/assert.js';
+import { assert } from '../../../../common/assert.ts';
 
 export class Visited {
   readonly #mask: number;

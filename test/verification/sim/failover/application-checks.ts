@@ -2,11 +2,11 @@
  * Checks what the applications observe during one failure and after its repair. Deadlines count from the cluster's own
  * recovery, so that they can be tight although the length of an election is random.
  */
-import type { NodeId } from '../../../../server/raft/types.js';
-import type { Report } from '../checks/check-report.js';
-import { type Failure, isOutage } from '../plan/draw-failover.js';
-import type { World } from '../world/world.js';
-import type { Application } from './application.js';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import type { Report } from '../checks/check-report.ts';
+import { type Failure, isOutage } from '../plan/draw-failover.ts';
+import type { World } from '../world/world.ts';
+import type { Application } from './application.ts';
 
 /** How long a write, an event or an observation may be missing while a healthy majority has a leader. */
 const GAP_MS_MAX = { list: 1_500, balancer: 2_000 } as const;

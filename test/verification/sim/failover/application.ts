@@ -1,10 +1,10 @@
 /** An SDK process with default options that writes, watches, leads and observes an election, and holds a bound lease. */
-import { type Client, connect, isQuorateError } from '../../../../client/index.js';
-import { between, withSeededIds } from '../../../../testing/virtual/draws.js';
-import { sleep } from '../recipes/deployment.js';
-import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
-import { Backlog } from './backlog.js';
-import { Balancer, type Route } from './balancer.js';
+import { type Client, connect, isQuorateError } from '../../../../client/index.ts';
+import { between, withSeededIds } from '../../../../testing/virtual/draws.ts';
+import { sleep } from '../recipes/deployment.ts';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.ts';
+import { Backlog } from './backlog.ts';
+import { Balancer, type Route } from './balancer.ts';
 
 const KEY = 'failover';
 const THINK_MS = { from: 100, to: 600 } as const;

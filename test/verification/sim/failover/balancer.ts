@@ -2,10 +2,10 @@
  * The route from one SDK process to the members. A balancer has one address and no health checks, so a bad member stays
  * in rotation. Its bad luck is bounded, because no client could meet a deadline otherwise.
  */
-import type { Connection, Transport } from '../../../../client/transport/transport.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { pick } from '../../../../testing/virtual/draws.js';
-import type { SdkProcess } from '../world/workload-deps.js';
+import type { Connection, Transport } from '../../../../client/transport/transport.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { pick } from '../../../../testing/virtual/draws.ts';
+import type { SdkProcess } from '../world/workload-deps.ts';
 
 /** A TCP balancer chooses a member for each connection, and an HTTP/2 balancer for each stream. */
 export const ROUTES = ['endpoint list', 'TCP balancer', 'HTTP/2 balancer'] as const;

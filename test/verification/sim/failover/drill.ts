@@ -1,14 +1,14 @@
 /** A failover drill: applications work through each route while the failures of the seed occur one after the other. */
-import { between, pick } from '../../../../testing/virtual/draws.js';
-import { describeFailure, drawFailures, type Failure } from '../plan/draw-failover.js';
-import { Tally } from '../workload/tally.js';
-import type { Finding, Workload, WorkloadDeps } from '../world/workload-deps.js';
-import type { World } from '../world/world.js';
-import { Application, type ApplicationEvents } from './application.js';
-import { ApplicationChecks } from './application-checks.js';
-import { ROUTES } from './balancer.js';
-import { injectFailure } from './failures.js';
-import { MemberChecks } from './member-checks.js';
+import { between, pick } from '../../../../testing/virtual/draws.ts';
+import { describeFailure, drawFailures, type Failure } from '../plan/draw-failover.ts';
+import { Tally } from '../workload/tally.ts';
+import type { Finding, Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import type { World } from '../world/world.ts';
+import { Application, type ApplicationEvents } from './application.ts';
+import { ApplicationChecks } from './application-checks.ts';
+import { ROUTES } from './balancer.ts';
+import { injectFailure } from './failures.ts';
+import { MemberChecks } from './member-checks.ts';
 
 const SAMPLE_MS = 50;
 /** The range covers a renewal interval, so that a failure can begin at any point of it. */

@@ -1,12 +1,12 @@
 /** Injects the failures of a failover drill. */
-import type { Random } from '../../../../server/lib/random.js';
-import type { Raft } from '../../../../server/raft/raft.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import { between } from '../../../../testing/virtual/draws.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import type { Failure } from '../plan/draw-failover.js';
-import type { Incarnation } from '../world/host.js';
-import type { World } from '../world/world.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { Raft } from '../../../../server/raft/raft.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import { between } from '../../../../testing/virtual/draws.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import type { Failure } from '../plan/draw-failover.ts';
+import type { Incarnation } from '../world/host.ts';
+import type { World } from '../world/world.ts';
 
 /** Longer than the default TTL, so that a client that waits for the repair loses its lease. */
 const FAILURE_MS = 14_000;

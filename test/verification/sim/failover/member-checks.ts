@@ -1,8 +1,8 @@
 /** Checks how the members react to one failure: a bad member steps aside, and the others carry on. */
-import type { Report } from '../checks/check-report.js';
-import { type Failure, isOutage } from '../plan/draw-failover.js';
-import type { Incarnation } from '../world/host.js';
-import type { World } from '../world/world.js';
+import type { Report } from '../checks/check-report.ts';
+import { type Failure, isOutage } from '../plan/draw-failover.ts';
+import type { Incarnation } from '../world/host.ts';
+import type { World } from '../world/world.ts';
 
 /** How long a bad member may lead, report that it is ready, or keep the watch of an etcd client. */
 const STEP_ASIDE_MS_MAX = 10_000;

@@ -1,7 +1,7 @@
 /** An SDK process with default options that holds a lock and watches a key. */
-import { type Client, connect, type Grant } from '../../../../client/index.js';
-import { withSeededIds } from '../../../../testing/virtual/draws.js';
-import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
+import { type Client, connect, type Grant } from '../../../../client/index.ts';
+import { withSeededIds } from '../../../../testing/virtual/draws.ts';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.ts';
 
 export const KEY = 'config';
 

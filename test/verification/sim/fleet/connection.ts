@@ -5,9 +5,9 @@ import type {
   Metadata,
   Stream,
   StreamHandler,
-} from '../../../../client/transport/transport.js';
-import type { SdkProcess } from '../world/workload-deps.js';
-import type { Listeners, Socket } from './listeners.js';
+} from '../../../../client/transport/transport.ts';
+import type { SdkProcess } from '../world/workload-deps.ts';
+import type { Listeners, Socket } from './listeners.ts';
 
 const DIAL_MS = 1;
 const REFUSED: CallStatus = { name: 'UNAVAILABLE', text: 'connection refused', wasSent: false };

@@ -1,14 +1,14 @@
 /** A fleet drill: many clients lose their connections together, and the members limit the rate of new ones. */
-import { between } from '../../../../testing/virtual/draws.js';
-import { drawFleet, type FleetScenario } from '../plan/draw-fleet.js';
-import { Tally } from '../workload/tally.js';
-import type { Finding, SdkProcess, Workload, WorkloadDeps } from '../world/workload-deps.js';
-import type { World } from '../world/world.js';
-import { type Application, connectClient, KEY, startApplication } from './application.js';
-import { FleetConnection } from './connection.js';
-import { injectFault } from './faults.js';
-import { type Limits, limitsOf } from './limits.js';
-import { BALANCER, Listeners } from './listeners.js';
+import { between } from '../../../../testing/virtual/draws.ts';
+import { drawFleet, type FleetScenario } from '../plan/draw-fleet.ts';
+import { Tally } from '../workload/tally.ts';
+import type { Finding, SdkProcess, Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import type { World } from '../world/world.ts';
+import { type Application, connectClient, KEY, startApplication } from './application.ts';
+import { FleetConnection } from './connection.ts';
+import { injectFault } from './faults.ts';
+import { type Limits, limitsOf } from './limits.ts';
+import { BALANCER, Listeners } from './listeners.ts';
 
 const SAMPLE_MS = 50;
 /** The range covers a renewal interval, so that the fault can occur at any point of it. */

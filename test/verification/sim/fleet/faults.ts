@@ -1,9 +1,9 @@
 /** Injects the fault of a fleet drill. */
-import type { FleetScenario } from '../plan/draw-fleet.js';
-import { addressOfMember } from '../world/client-network.js';
-import type { Host, Incarnation } from '../world/host.js';
-import type { World } from '../world/world.js';
-import type { Listeners } from './listeners.js';
+import type { FleetScenario } from '../plan/draw-fleet.ts';
+import { addressOfMember } from '../world/client-network.ts';
+import type { Host, Incarnation } from '../world/host.ts';
+import type { World } from '../world/world.ts';
+import type { Listeners } from './listeners.ts';
 
 const DOWN_MS = 500;
 /** The time between one member's start and the next member's stop. */

@@ -1,5 +1,5 @@
 /** The progress that a fleet drill requires. */
-import type { FleetScenario } from '../plan/draw-fleet.js';
+import type { FleetScenario } from '../plan/draw-fleet.ts';
 
 /** The time for a client's backoff and its first requests. */
 const RESUME_MS = 2_000;

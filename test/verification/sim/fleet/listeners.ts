@@ -1,6 +1,6 @@
 /** The members' client ports, each with a queue of handshakes, and a TCP balancer in front of them. */
-import { addressOfMember } from '../world/client-network.js';
-import type { World } from '../world/world.js';
+import { addressOfMember } from '../world/client-network.ts';
+import type { World } from '../world/world.ts';
 
 export const BALANCER = 'balancer:1';
 

@@ -7,13 +7,13 @@ import {
   put,
   type RunOptions,
   type Term,
-} from '../../../../client/index.js';
-import type { Timer } from '../../../../server/lib/clock.js';
-import { withSeededIds } from '../../../../testing/virtual/draws.js';
-import type { Form, Scenario } from '../plan/draw-lock-drill.js';
-import { sleep } from '../recipes/deployment.js';
-import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
-import { Tap } from './tap.js';
+} from '../../../../client/index.ts';
+import type { Timer } from '../../../../server/lib/clock.ts';
+import { withSeededIds } from '../../../../testing/virtual/draws.ts';
+import type { Form, Scenario } from '../plan/draw-lock-drill.ts';
+import { sleep } from '../recipes/deployment.ts';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.ts';
+import { Tap } from './tap.ts';
 
 export const TTL_MS = 3_000;
 /** The lock that all calls request. A `multiLock` has at least 16 names that sort before it. */

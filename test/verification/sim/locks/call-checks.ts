@@ -1,10 +1,10 @@
 /** Compares what the applications of a lock drill observe with the committed log, in true time. */
-import { isQuorateError } from '../../../../client/index.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
-import type { Report } from '../checks/check-report.js';
-import type { World } from '../world/world.js';
-import { type Call, type CallEvents, type Held } from './application.js';
+import { isQuorateError } from '../../../../client/index.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import type { GrantEntry } from '../../../../server/state/model/grant-entry.ts';
+import type { Report } from '../checks/check-report.ts';
+import type { World } from '../world/world.ts';
+import { type Call, type CallEvents, type Held } from './application.ts';
 
 export const SAMPLE_MS = 20;
 /** How long a connected client may take to act on a change of its lock. It is far below the TTL, which would hide a bug. */

@@ -2,18 +2,18 @@
  * A lock drill: the subject's call waits behind a predecessor, and a successor waits behind it. One fault hits the subject
  * at one step of that call.
  */
-import type { Lease } from '../../../../client/index.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import { between, pick } from '../../../../testing/virtual/draws.js';
-import { cut } from '../failover/failures.js';
-import { drawScenario, type Form, type Scenario, TAKEOVER_SEEDS_FROM } from '../plan/draw-lock-drill.js';
-import { Tally } from '../workload/tally.js';
-import type { Finding, Workload, WorkloadDeps } from '../world/workload-deps.js';
-import type { World } from '../world/world.js';
-import { Application, type Call, LOCK, TTL_MS } from './application.js';
-import { CallChecks, REACTION_MS, SAMPLE_MS } from './call-checks.js';
-import { NOWHERE } from './tap.js';
+import type { Lease } from '../../../../client/index.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import { between, pick } from '../../../../testing/virtual/draws.ts';
+import { cut } from '../failover/failures.ts';
+import { drawScenario, type Form, type Scenario, TAKEOVER_SEEDS_FROM } from '../plan/draw-lock-drill.ts';
+import { Tally } from '../workload/tally.ts';
+import type { Finding, Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import type { World } from '../world/world.ts';
+import { Application, type Call, LOCK, TTL_MS } from './application.ts';
+import { CallChecks, REACTION_MS, SAMPLE_MS } from './call-checks.ts';
+import { NOWHERE } from './tap.ts';
 
 /** A lock without a lock-delay, which shares the subject's own lease. */
 const OTHER_LOCK = 'other';

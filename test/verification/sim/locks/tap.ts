@@ -1,9 +1,9 @@
 /** A proxy between one SDK process and the members. It recognizes the steps of a lock in session frames, and injects faults. */
-import { ClientFrame, type Reply, type Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
-import type { Connection, Stream, StreamHandler, Transport } from '../../../../client/transport/transport.js';
-import type { ClientStream } from '../../../../testing/virtual/client-stream.js';
-import type { Scenario, Step } from '../plan/draw-lock-drill.js';
-import type { SdkProcess } from '../world/workload-deps.js';
+import { ClientFrame, type Reply, type Request, ServerFrame } from '../../../../proto/gen/quorate/v1/session.ts';
+import type { Connection, Stream, StreamHandler, Transport } from '../../../../client/transport/transport.ts';
+import type { ClientStream } from '../../../../testing/virtual/client-stream.ts';
+import type { Scenario, Step } from '../plan/draw-lock-drill.ts';
+import type { SdkProcess } from '../world/workload-deps.ts';
 
 /** No simulated member has this address. */
 export const NOWHERE = 'nowhere:1';

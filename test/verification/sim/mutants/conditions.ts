@@ -2,17 +2,17 @@
  * Conditions on a run that can be tested without running it. The workload mixes are redrawn from the same random
  * streams as in ../workload. A stream label that differs from the workload's makes the search slower, but not wrong.
  */
-import { drawWatchLimits } from '../plan/draw-watch-limits.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
-import type { FaultKind, Plan } from '../plan/plan-types.js';
-import { drawCronMix } from '../workload/cron-mix.js';
-import { drawGrantMix } from '../workload/grant-mix.js';
-import { drawLeaseMix } from '../workload/lease-mix.js';
-import { drawMix } from '../workload/mix.js';
-import { drawSdkGrantMix } from '../workload/sdk-grant-mix.js';
-import { drawSdkMix } from '../workload/sdk-mix.js';
-import { drawWatchMix } from '../workload/watch-mix.js';
+import { drawWatchLimits } from '../plan/draw-watch-limits.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { hasExpiringLocks } from '../plan/draw-expiring-locks.ts';
+import type { FaultKind, Plan } from '../plan/plan-types.ts';
+import { drawCronMix } from '../workload/cron-mix.ts';
+import { drawGrantMix } from '../workload/grant-mix.ts';
+import { drawLeaseMix } from '../workload/lease-mix.ts';
+import { drawMix } from '../workload/mix.ts';
+import { drawSdkGrantMix } from '../workload/sdk-grant-mix.ts';
+import { drawSdkMix } from '../workload/sdk-mix.ts';
+import { drawWatchMix } from '../workload/watch-mix.ts';
 
 export type Condition = (plan: Plan) => boolean;
 

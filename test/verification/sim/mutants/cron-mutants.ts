@@ -1,6 +1,6 @@
 /** Mutants of the SDK's cron scheduler. */
-import type { Mutant } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import type { Mutant } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 const CLAIM = 'client/recipes/cron/claim.ts';
 const PERFORM = 'client/recipes/cron/perform.ts';

@@ -1,6 +1,6 @@
 /** Mutants of `releaseOnDisconnect`. */
-import { disconnectsWith } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { disconnectsWith } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 const RESTARTS = disconnectsWith('gracefulStop');
 

@@ -1,7 +1,7 @@
 /** Mutants of the election that follows a leader's exit. */
-import { REFUSAL_SEEDS } from '../plan/draw-refusals.js';
-import type { Focus } from './focus.js';
-import type { FocusedMutant } from './mutant.js';
+import { REFUSAL_SEEDS } from '../plan/draw-refusals.ts';
+import type { Focus } from './focus.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 const focus: Focus = {
   from: REFUSAL_SEEDS.from,

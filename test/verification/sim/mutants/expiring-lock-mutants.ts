@@ -1,8 +1,8 @@
 /** Mutants of expiring locks. Those of the leader's clock leave the state machine intact, so only true time exposes them. */
-import { BACKUP_SEEDS } from '../plan/draw-restore.js';
-import { faultsUpTo } from './conditions.js';
-import { EXPIRING_LOCKS } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { BACKUP_SEEDS } from '../plan/draw-restore.ts';
+import { faultsUpTo } from './conditions.ts';
+import { EXPIRING_LOCKS } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 const CLUSTER_TIME = 'node/propose/cluster-time.ts';
 

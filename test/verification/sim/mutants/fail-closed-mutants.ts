@@ -1,5 +1,5 @@
 /** Mutants of the checks that refuse a setting, request or command which would leave a member open or lose data. */
-import type { Mutant } from './mutant.js';
+import type { Mutant } from './mutant.ts';
 
 const UNSET_TEST = 'test/ctl/unset-variables.slow.test.ts';
 const PARSER_TEST = 'test/ctl/command-line.test.ts';

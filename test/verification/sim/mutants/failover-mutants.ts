@@ -1,6 +1,6 @@
 /** Mutants of the SDK's liveness rule and failover. */
-import { failoverWith, fleetWith } from './focus.js';
-import type { FocusedMutant } from './mutant.js';
+import { failoverWith, fleetWith } from './focus.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 const FAILOVER = 'client/calls/failover/failover.ts';
 const LINK = 'client/calls/failover/link.ts';

@@ -1,5 +1,5 @@
 /** Mutants of the token checks in `fenced` and `fencedRedis`. Their tests need PostgreSQL or Redis. */
-import type { Mutant } from './mutant.js';
+import type { Mutant } from './mutant.ts';
 
 const POSTGRES = 'client/integrations/fence/postgres.ts';
 const REDIS = 'client/integrations/fence/redis.ts';

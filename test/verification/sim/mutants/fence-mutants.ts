@@ -1,5 +1,5 @@
 /** Mutants of the SQL functions that enforce a fence. Their tests need PostgreSQL. */
-import type { Mutant } from './mutant.js';
+import type { Mutant } from './mutant.ts';
 
 const CLAIMS = 'client/integrations/fence/postgres-claims.ts';
 const RECORDS = 'client/integrations/fence/postgres-records.ts';

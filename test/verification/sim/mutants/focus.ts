@@ -1,20 +1,20 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
-import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
-import { EXPIRING_LOCK_SEEDS } from '../plan/draw-expiring-locks.js';
-import { drawOutages, OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM, type OutageScenario } from '../plan/draw-outages.js';
-import { drawRestore, RESTORE_SEEDS, type RestoreScenario } from '../plan/draw-restore.js';
-import { CROWD_SEEDS, type CrowdScenario, drawCrowd } from '../plan/draw-crowd.js';
-import { drawFleet, FLEET_SEEDS, type FleetScenario } from '../plan/draw-fleet.js';
-import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
-import { drawScenario, LOCK_DRILL_SEEDS, type Scenario } from '../plan/draw-lock-drill.js';
-import { drawOverload, OVERLOAD_SEEDS, type OverloadScenario } from '../plan/draw-overload.js';
-import { QUEUE_GROUP_SEEDS } from '../plan/draw-queue-groups.js';
-import { drawQuotaBytes } from '../plan/draw-quota.js';
-import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
-import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
-import type { FaultKind } from '../plan/plan-types.js';
-import { drawWorkMix, type WorkMix } from '../recipes/work-process.js';
-import { type Condition, faultsUpTo, strong } from './conditions.js';
+import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.ts';
+import { EXPIRING_LOCK_SEEDS } from '../plan/draw-expiring-locks.ts';
+import { drawOutages, OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM, type OutageScenario } from '../plan/draw-outages.ts';
+import { drawRestore, RESTORE_SEEDS, type RestoreScenario } from '../plan/draw-restore.ts';
+import { CROWD_SEEDS, type CrowdScenario, drawCrowd } from '../plan/draw-crowd.ts';
+import { drawFleet, FLEET_SEEDS, type FleetScenario } from '../plan/draw-fleet.ts';
+import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.ts';
+import { drawScenario, LOCK_DRILL_SEEDS, type Scenario } from '../plan/draw-lock-drill.ts';
+import { drawOverload, OVERLOAD_SEEDS, type OverloadScenario } from '../plan/draw-overload.ts';
+import { QUEUE_GROUP_SEEDS } from '../plan/draw-queue-groups.ts';
+import { drawQuotaBytes } from '../plan/draw-quota.ts';
+import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from '../plan/draw-release-ops.ts';
+import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.ts';
+import type { FaultKind } from '../plan/plan-types.ts';
+import { drawWorkMix, type WorkMix } from '../recipes/work-process.ts';
+import { type Condition, faultsUpTo, strong } from './conditions.ts';
 
 /** The plan's counts of clients that a run may lack. Key-value clients are in every run. */
 export const OPTIONAL_CLIENTS = [

@@ -1,6 +1,6 @@
 /** Mutants of the reserve, of compaction under pressure, of the leader's admission of writes, and of closed sessions. */
-import { fullStoreWith } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { fullStoreWith } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 const ALARMS = 'state/alarms.ts';
 const RESERVE = 'state/reserve.ts';

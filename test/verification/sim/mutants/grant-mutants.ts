@@ -1,7 +1,7 @@
 /** Mutants of the server's grants: queue order, fencing tokens, lock-delay and notifications. */
-import { SDK_GRANTS } from './focus.js';
-import type { Mutant } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import { SDK_GRANTS } from './focus.ts';
+import type { Mutant } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 const TABLE = 'state/grant/grant-table.ts';
 const QUEUE = 'state/grant/grant-queue.ts';

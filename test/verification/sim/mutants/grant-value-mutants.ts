@@ -1,7 +1,7 @@
 /** Mutants of the values that arrive with a grant. */
-import { sdkGrantMix } from './conditions.js';
-import { GRANT_READS } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { sdkGrantMix } from './conditions.ts';
+import { GRANT_READS } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 const NOTICES = 'rpc/session/session-notices.ts';
 

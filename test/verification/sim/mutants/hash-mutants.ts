@@ -1,6 +1,6 @@
 /** Mutants of the state hash comparison, and one divergence that only this comparison detects promptly. */
-import { DISK_LOSS, LEASES } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { DISK_LOSS, LEASES } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 export const HASH_MUTANTS: readonly Mutant[] = [
   {

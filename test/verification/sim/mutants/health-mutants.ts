@@ -1,7 +1,7 @@
 /** Mutants of the rules by which a member reports its health and steps aside. */
-import { TWO_SLOW_LEADERS_SEEDS_FROM } from '../plan/draw-failover.js';
-import { failoverWith } from './focus.js';
-import type { FocusedMutant } from './mutant.js';
+import { TWO_SLOW_LEADERS_SEEDS_FROM } from '../plan/draw-failover.ts';
+import { failoverWith } from './focus.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 const HEARTBEATS = 'rpc/call/heartbeats.ts';
 const SERVING = 'node/health/serving.ts';

@@ -2,7 +2,7 @@
  * The seed that last caught each mutant. It is only a hint for what to try first: any code change may invalidate it.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import type { MutantResult } from './run-mutant.js';
+import type { MutantResult } from './run-mutant.ts';
 
 const FILE = new URL('known-seeds.json', import.meta.url);
 

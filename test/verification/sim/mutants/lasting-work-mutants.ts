@@ -1,5 +1,5 @@
 /** Mutants of the options that keep background work running: `restart`, `jobTimeout` and `progressTimeout`. */
-import type { Mutant } from './mutant.js';
+import type { Mutant } from './mutant.ts';
 
 const SUPERVISE = 'client/recipes/supervision/supervise.ts';
 const FATE = 'client/core/callback-fate.ts';

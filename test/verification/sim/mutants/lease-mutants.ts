@@ -1,6 +1,6 @@
 /** Mutants of lease timing and of the keys attached to leases. */
-import type { Mutant, Replacement } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import type { Mutant, Replacement } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 const KEEPER = 'node/lease/lease-keeper.ts';
 const COMMANDS = 'state/lease-commands.ts';

@@ -1,8 +1,8 @@
 /** Mutants of the feature level negotiation between members of different releases. */
-import { PEER_LEVEL_SEEDS } from '../world/releases.js';
-import { strong } from './conditions.js';
-import type { Focus } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { PEER_LEVEL_SEEDS } from '../world/releases.ts';
+import { strong } from './conditions.ts';
+import type { Focus } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 const LEVEL = 'node/propose/cluster-level.ts';
 const PEER_LEVELS: Focus = {

@@ -1,7 +1,7 @@
 /** Mutants that the lock drills catch: of steals, grant notices, and the ways in which a lock ends. */
-import { TAKEOVER_SEEDS_FROM } from '../plan/draw-lock-drill.js';
-import { lockDrillWith } from './focus.js';
-import type { FocusedMutant } from './mutant.js';
+import { TAKEOVER_SEEDS_FROM } from '../plan/draw-lock-drill.ts';
+import { lockDrillWith } from './focus.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 const TABLE = 'state/grant/grant-table.ts';
 const LISTENERS = 'node/apply/state-listeners.ts';

@@ -3,16 +3,16 @@
  * simulator needs to catch it. Exits with 0 on success, 1 if a mutant survives and 2 for an invalid command line. A
  * mutant that no longer matches the sources aborts the command with its name.
  */
-import { UsageError } from '../runner/usage-error.js';
-import { type MutantResult, runMutant } from './run-mutant.js';
-import { runTest } from './run-test.js';
-import { resultLine, resultTable, resultTotals } from './report.js';
-import { readKnownSeeds, recordResult, withResult } from './known-seeds.js';
-import { checkCompiles } from './mutant-copy.js';
-import { plansFor } from './mutant-plans.js';
-import type { Mutant } from './mutant.js';
-import { MUTANTS } from './mutants.js';
-import { type MutantsOptions, MUTANTS_USAGE, parseMutantsOptions } from './mutants-options.js';
+import { UsageError } from '../runner/usage-error.ts';
+import { type MutantResult, runMutant } from './run-mutant.ts';
+import { runTest } from './run-test.ts';
+import { resultLine, resultTable, resultTotals } from './report.ts';
+import { readKnownSeeds, recordResult, withResult } from './known-seeds.ts';
+import { checkCompiles } from './mutant-copy.ts';
+import { plansFor } from './mutant-plans.ts';
+import type { Mutant } from './mutant.ts';
+import { MUTANTS } from './mutants.ts';
+import { type MutantsOptions, MUTANTS_USAGE, parseMutantsOptions } from './mutants-options.ts';
 
 const PROGRESS_MS = 10_000;
 

@@ -1,5 +1,5 @@
 /** Mutants of the commands that add, remove and replace members. */
-import type { Mutant } from './mutant.js';
+import type { Mutant } from './mutant.ts';
 
 export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {

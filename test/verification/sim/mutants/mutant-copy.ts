@@ -5,24 +5,21 @@ import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { applied, type Mutant, pathOf } from './mutant.js';
+import { applied, type Mutant, pathOf } from './mutant.ts';
 
 export const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const MUTABLE = ['server', 'client', 'common', 'ctl'];
-const COPIED = [...MUTABLE, 'testing', 'test', 'package.json', 'tsconfig.json', 'tsconfig.base.json'];
+const COPIED = [...MUTABLE, 'proto', 'testing', 'test', 'package.json', 'tsconfig.json'];
 const NOT_COPIED: ReadonlySet<string> = new Set(['dist', 'node_modules']);
 
 /** The usual compiler options, except that a mutant may leave variables unused. */
 const TSCONFIG = {
-  extends: './tsconfig.base.json',
+  extends: './tsconfig.json',
   compilerOptions: {
-    noEmit: true,
-    composite: false,
     incremental: false,
-    declarationMap: false,
+    tsBuildInfoFile: null,
     noUnusedLocals: false,
     noUnusedParameters: false,
-    customConditions: ['quorate-source'],
   },
   include: MUTABLE.map((folder) => `${folder}/**/*.ts`),
 };

@@ -1,10 +1,10 @@
 /** Chooses the seeds to try on a mutant, the most promising first. Drawing a plan costs almost nothing, unlike a run. */
-import { drawPlan } from '../plan/draw-plan.js';
-import type { Plan } from '../plan/plan-types.js';
-import { SEED_MAX } from '../runner/main-options.js';
-import { type Focus, OPTIONAL_CLIENTS } from './focus.js';
-import type { KnownSeeds } from './known-seeds.js';
-import type { FocusedMutant } from './mutant.js';
+import { drawPlan } from '../plan/draw-plan.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { SEED_MAX } from '../runner/main-options.ts';
+import { type Focus, OPTIONAL_CLIENTS } from './focus.ts';
+import type { KnownSeeds } from './known-seeds.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 export interface SeedSearch {
   /** All mutants, whose known seeds may catch this mutant too. */

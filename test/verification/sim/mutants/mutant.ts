@@ -1,4 +1,4 @@
-import type { Focus } from './focus.js';
+import type { Focus } from './focus.ts';
 
 /** A deliberate bug, used to verify that the simulator catches it. */
 export interface Mutant {

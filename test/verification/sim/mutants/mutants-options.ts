@@ -1,9 +1,9 @@
 /** Parses and validates the command line of `npm run sim:mutants`. */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { SEED_MAX } from '../runner/main-options.js';
-import { UsageError } from '../runner/usage-error.js';
-import type { FocusedMutant } from './mutant.js';
+import { SEED_MAX } from '../runner/main-options.ts';
+import { UsageError } from '../runner/usage-error.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 export interface MutantsOptions {
   readonly mutants: readonly FocusedMutant[];

@@ -2,19 +2,19 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import { describe, expect, it } from 'vitest';
-import { FAKE_PLAN } from '../runner/fake-run.js';
-import { FAKE_SEEDS } from '../runner/fake-seeds.js';
-import { workerProgram } from '../runner/worker-process.js';
-import { type MutantResult, runMutant } from './run-mutant.js';
-import { resultLine, resultTable, resultTotals } from './report.js';
-import { LEASES, REPLICATION, SLICES_WITH_LEASES } from './focus.js';
-import { plansFor } from './mutant-plans.js';
-import { readKnownSeeds, withResult } from './known-seeds.js';
-import { applied, type FocusedMutant, pathOf } from './mutant.js';
-import { RIGHTS_MUTANTS } from '../../../integration/auth/rights-mutants.js';
-import { ROOT } from './mutant-copy.js';
-import { MUTANTS } from './mutants.js';
-import { type MutantsOptions, parseMutantsOptions } from './mutants-options.js';
+import { FAKE_PLAN } from '../runner/fake-run.ts';
+import { FAKE_SEEDS } from '../runner/fake-seeds.ts';
+import { workerProgram } from '../runner/worker-process.ts';
+import { type MutantResult, runMutant } from './run-mutant.ts';
+import { resultLine, resultTable, resultTotals } from './report.ts';
+import { LEASES, REPLICATION, SLICES_WITH_LEASES } from './focus.ts';
+import { plansFor } from './mutant-plans.ts';
+import { readKnownSeeds, withResult } from './known-seeds.ts';
+import { applied, type FocusedMutant, pathOf } from './mutant.ts';
+import { RIGHTS_MUTANTS } from '../../../integration/auth/rights-mutants.ts';
+import { ROOT } from './mutant-copy.ts';
+import { MUTANTS } from './mutants.ts';
+import { type MutantsOptions, parseMutantsOptions } from './mutants-options.ts';
 
 const mutantOf = (name: string, focus = REPLICATION): FocusedMutant => ({
   name,

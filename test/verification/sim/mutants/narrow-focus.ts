@@ -2,13 +2,13 @@
  * Foci for mutants that few runs expose. They are derived from the code, and only steer the search. Each should match
  * at least one seed in 3,000.
  */
-import { drawLeaseCheckpointMs } from '../plan/draw-lease-checkpoint.js';
-import { hasRequestPauses, REQUEST_PAUSE_SEEDS } from '../plan/draw-request-pauses.js';
-import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
-import { hasSnapshotReplay, SNAPSHOT_REPLAY_SEEDS } from '../plan/draw-snapshot-replay.js';
-import { WATCH_PARTS_SEEDS } from '../plan/draw-watch-limits.js';
-import * as is from './conditions.js';
-import { CRON, DISK_LOSS, type Focus, GRANTS, LEASES, RELEASE_OPS, SDK_GRANTS, SESSIONS, WATCHES } from './focus.js';
+import { drawLeaseCheckpointMs } from '../plan/draw-lease-checkpoint.ts';
+import { hasRequestPauses, REQUEST_PAUSE_SEEDS } from '../plan/draw-request-pauses.ts';
+import { drawSessionTtlMs } from '../plan/draw-session-ttl.ts';
+import { hasSnapshotReplay, SNAPSHOT_REPLAY_SEEDS } from '../plan/draw-snapshot-replay.ts';
+import { WATCH_PARTS_SEEDS } from '../plan/draw-watch-limits.ts';
+import * as is from './conditions.ts';
+import { CRON, DISK_LOSS, type Focus, GRANTS, LEASES, RELEASE_OPS, SDK_GRANTS, SESSIONS, WATCHES } from './focus.ts';
 
 function narrow(focus: Focus, ...conditions: is.Condition[]): Focus {
   return { ...focus, isNarrow: true, needs: (plan) => conditions.every((holds) => holds(plan)) };

@@ -1,6 +1,6 @@
 /** Mutants of the node (the Raft driver): the order of sync, send, apply and respond. */
-import type { Mutant } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import type { Mutant } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 export const NODE_MUTANTS: readonly Mutant[] = [
   {

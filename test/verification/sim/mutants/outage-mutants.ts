@@ -1,6 +1,6 @@
 /** Mutants of `outageGrace`, in the client and in the leader. */
-import { outageWith } from './focus.js';
-import type { FocusedMutant } from './mutant.js';
+import { outageWith } from './focus.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 const STEAL = { outage: 'members down', hasSteal: true, returnsEarly: true, ttl: 4_000, outageGrace: 120_000 } as const;
 

@@ -1,6 +1,6 @@
 /** Mutants of the SDK's load shedding, and of early withdrawals from a lock's queue. */
-import { crowdWith, overloadWith } from './focus.js';
-import type { FocusedMutant } from './mutant.js';
+import { crowdWith, overloadWith } from './focus.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 const LOAD = 'client/core/load-control.ts';
 

@@ -1,9 +1,9 @@
 /** Mutants that lose no data, but keep queues and partitions from making progress. */
-import { drawWrongClock, WRONG_CLOCK_SEEDS } from '../plan/draw-member-clocks.js';
-import { progressWorkloadOf } from '../plan/draw-recipes.js';
-import { drawHazards, type Hazard } from '../recipes/bad-job-workload.js';
-import type { Focus } from './focus.js';
-import type { FocusedMutant } from './mutant.js';
+import { drawWrongClock, WRONG_CLOCK_SEEDS } from '../plan/draw-member-clocks.ts';
+import { progressWorkloadOf } from '../plan/draw-recipes.ts';
+import { drawHazards, type Hazard } from '../recipes/bad-job-workload.ts';
+import type { Focus } from './focus.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 const ATTEMPT = 'client/recipes/queue/queue-attempt.ts';
 const BALANCER = 'client/recipes/sets/engine/balancer.ts';

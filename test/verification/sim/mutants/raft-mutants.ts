@@ -1,6 +1,6 @@
 /** Mutants of the Raft core. */
-import type { Mutant } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import type { Mutant } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 const electionMutants: readonly Mutant[] = [
   {

@@ -1,7 +1,7 @@
 /** Mutants of the primitives and the data recipes. */
-import { drawWrongClock, isLimiterSeed, WRONG_CLOCK_SEEDS } from '../plan/draw-member-clocks.js';
-import { FAULTY_RECIPES, type Focus, MIRRORS } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { drawWrongClock, isLimiterSeed, WRONG_CLOCK_SEEDS } from '../plan/draw-member-clocks.ts';
+import { FAULTY_RECIPES, type Focus, MIRRORS } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 const LIMITER = 'client/recipes/data/rate-limiter.ts';
 const MIRROR = 'client/recipes/data/mirror.ts';

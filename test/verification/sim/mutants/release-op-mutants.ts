@@ -1,6 +1,6 @@
 /** Mutants of the transaction operation that releases a lock, in the state machine and in the SDK. */
-import type { Mutant } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import type { Mutant } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 const MACHINE = 'state/state-machine.ts';
 const GRANT = 'client/recipes/locks/grant.ts';

@@ -1,5 +1,5 @@
 /** Formats the results of mutant runs: one line per mutant, a Markdown table and a summary. */
-import type { MutantResult } from './run-mutant.js';
+import type { MutantResult } from './run-mutant.ts';
 
 export function resultLine({ mutant, seeds, found }: MutantResult): string {
   const searched = mutant.test?.file ?? `${seeds} seeds`;

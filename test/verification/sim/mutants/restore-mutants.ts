@@ -1,6 +1,6 @@
 /** Mutants of the rules that keep a member with another history out of its cluster. */
-import { restoreWith } from './focus.js';
-import type { FocusedMutant } from './mutant.js';
+import { restoreWith } from './focus.ts';
+import type { FocusedMutant } from './mutant.ts';
 
 export const RESTORE_MUTANTS: readonly FocusedMutant[] = [
   {

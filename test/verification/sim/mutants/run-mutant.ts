@@ -1,12 +1,12 @@
 /** Tests one mutant: runs the simulator with the mutant applied, seed by seed, until a check fails. */
 import { join } from 'node:path';
-import type { Plan } from '../plan/plan-types.js';
-import type { SourceEdits } from '../runner/bundle.js';
-import { runMany, simulatorProgram } from '../runner/run-many.js';
-import type { Violation } from '../runner/seed-result.js';
-import type { WorkerProgram } from '../runner/worker-process.js';
-import { applied, type Mutant, pathOf } from './mutant.js';
-import { checkCompiles, ROOT } from './mutant-copy.js';
+import type { Plan } from '../plan/plan-types.ts';
+import type { SourceEdits } from '../runner/bundle.ts';
+import { runMany, simulatorProgram } from '../runner/run-many.ts';
+import type { Violation } from '../runner/seed-result.ts';
+import type { WorkerProgram } from '../runner/worker-process.ts';
+import { applied, type Mutant, pathOf } from './mutant.ts';
+import { checkCompiles, ROOT } from './mutant-copy.ts';
 
 export interface MutantResult {
   readonly mutant: Mutant;

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { JsonAssertionResult, JsonTestResults } from 'vitest/node';
-import type { CatchingTest, Mutant } from './mutant.js';
-import { ROOT } from './mutant-copy.js';
-import type { MutantResult } from './run-mutant.js';
+import type { CatchingTest, Mutant } from './mutant.ts';
+import { ROOT } from './mutant-copy.ts';
+import type { MutantResult } from './run-mutant.ts';
 
 const VITEST = join(ROOT, 'node_modules/vitest/vitest.mjs');
 const CONFIG = fileURLToPath(new URL('vitest.config.ts', import.meta.url));

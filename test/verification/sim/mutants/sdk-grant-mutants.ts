@@ -1,6 +1,6 @@
 /** Mutants of the SDK's leases and grants: when the client considers them held, and how it releases them. */
-import type { Mutant } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import type { Mutant } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 const LEASE = 'client/api/lease.ts';
 const KEEPER = 'client/calls/stream/lease-keeper.ts';

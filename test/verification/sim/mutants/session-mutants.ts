@@ -1,6 +1,6 @@
 /** Mutants of sessions (exactly-once writes), in the state machine and in the SDK. */
-import type { Mutant, Replacement } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import type { Mutant, Replacement } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 const TABLE = 'state/session/session-table.ts';
 const SESSION = 'state/session/session.ts';
@@ -28,8 +28,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'storage/snapshot/snapshot-reader.ts',
-        find: "import { appliedSubkey, stateSubkey } from '../codec/keys.js';",
-        replace: "import { appliedSubkey, stateSubkey, stateTable } from '../codec/keys.js';",
+        find: "import { appliedSubkey, stateSubkey } from '../codec/keys.ts';",
+        replace: "import { appliedSubkey, stateSubkey, stateTable } from '../codec/keys.ts';",
       },
       {
         file: 'storage/snapshot/snapshot-reader.ts',

@@ -1,5 +1,5 @@
 /** Mutants of the NOSPACE alarm. */
-import type { Mutant } from './mutant.js';
+import type { Mutant } from './mutant.ts';
 
 const ALARMS = 'state/alarms.ts';
 

@@ -1,6 +1,6 @@
 /** Mutants of the state machine: members that apply the same log diverge, or return wrong history. */
-import { SLICES, SLICES_WITH_LEASES } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { SLICES, SLICES_WITH_LEASES } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 export const STATE_MUTANTS: readonly Mutant[] = [
   {

@@ -1,7 +1,7 @@
 /** Mutants of the storage layer: atomicity, syncs and checksums. */
-import { DISK_LOSS } from './focus.js';
-import type { Mutant } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import { DISK_LOSS } from './focus.ts';
+import type { Mutant } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {

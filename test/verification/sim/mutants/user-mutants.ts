@@ -1,5 +1,5 @@
 /** Mutants of authentication and authorization that the simulator must catch. */
-import type { Mutant } from './mutant.js';
+import type { Mutant } from './mutant.ts';
 
 const MACHINE = 'state/state-machine.ts';
 const REQUESTS = 'member/requests.ts';
@@ -57,8 +57,8 @@ export const USER_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'storage/snapshot/snapshot-reader.ts',
-        find: "import { appliedSubkey, stateSubkey } from '../codec/keys.js';",
-        replace: "import { appliedSubkey, stateSubkey, stateTable } from '../codec/keys.js';",
+        find: "import { appliedSubkey, stateSubkey } from '../codec/keys.ts';",
+        replace: "import { appliedSubkey, stateSubkey, stateTable } from '../codec/keys.ts';",
       },
       {
         file: 'storage/snapshot/snapshot-reader.ts',

@@ -1,7 +1,7 @@
 /** The Vitest configuration of `run-test.ts`. It applies the mutant in QUORATE_MUTANT, if any, while modules load. */
 import { defineConfig } from 'vitest/config';
-import base from '../../../../vitest.config.js';
-import { editsOf } from './run-mutant.js';
+import base from '../../../../vitest.config.ts';
+import { editsOf } from './run-mutant.ts';
 
 const mutant = process.env['QUORATE_MUTANT'];
 const edits = mutant === undefined ? undefined : editsOf(JSON.parse(mutant));

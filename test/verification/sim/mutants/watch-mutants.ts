@@ -1,6 +1,6 @@
 /** Mutants of watches: events that are lost, duplicated, split or early, and wrong progress notifications. */
-import type { Mutant } from './mutant.js';
-import * as NARROW from './narrow-focus.js';
+import type { Mutant } from './mutant.ts';
+import * as NARROW from './narrow-focus.ts';
 
 /** Live events, buffering and lagging watchers. */
 const hubMutants: readonly Mutant[] = [

@@ -1,6 +1,6 @@
 /** Mutants of registries, partitions, queues and feeds. */
-import { FEED_WITHOUT_SINK, QUEUE_GROUPS, workWith } from './focus.js';
-import type { Mutant } from './mutant.js';
+import { FEED_WITHOUT_SINK, QUEUE_GROUPS, workWith } from './focus.ts';
+import type { Mutant } from './mutant.ts';
 
 const FEED = 'client/recipes/feed/feed.ts';
 const QUEUE = 'state/txn/queue.ts';

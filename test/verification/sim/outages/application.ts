@@ -1,12 +1,12 @@
 /** One SDK process of an outage drill, and the faults that it can have. */
-import { type Client, connect, isQuorateError, put } from '../../../../client/index.js';
-import { withSeededIds } from '../../../../testing/virtual/draws.js';
-import type { OutageScenario } from '../plan/draw-outages.js';
-import { sleep } from '../recipes/deployment.js';
-import type { ClientNetwork } from '../world/client-network.js';
-import type { SdkProcess } from '../world/workload-deps.js';
-import type { World } from '../world/world.js';
-import { describeHold, type Hold, type Holder, type Holds, passes } from './holds.js';
+import { type Client, connect, isQuorateError, put } from '../../../../client/index.ts';
+import { withSeededIds } from '../../../../testing/virtual/draws.ts';
+import type { OutageScenario } from '../plan/draw-outages.ts';
+import { sleep } from '../recipes/deployment.ts';
+import type { ClientNetwork } from '../world/client-network.ts';
+import type { SdkProcess } from '../world/workload-deps.ts';
+import type { World } from '../world/world.ts';
+import { describeHold, type Hold, type Holder, type Holds, passes } from './holds.ts';
 
 /** The name of the election. All other names are locks. */
 export const ELECTION = 'election';

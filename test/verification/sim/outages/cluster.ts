@@ -1,15 +1,15 @@
 /** The members of an outage drill. As in a restore drill, their disks can return to a copy. They also serve SDK clients. */
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { Tokens } from '../../../../server/member/auth/tokens.js';
-import { createMemberServices } from '../../../../server/member/member-services.js';
-import type { RaftNode } from '../../../../server/node/raft-node.js';
-import { PeerNetwork } from '../../../../testing/peer-network.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { plainSecrets as secrets } from '../../../../testing/virtual/plain-secrets.js';
-import { type MemberDeps, RestoredMember } from '../restore/member.js';
-import { addressOfMember, ClientNetwork } from '../world/client-network.js';
-import { SessionEndpoint } from '../world/session-endpoint.js';
-import { CLUSTER_ID, describeError, type World } from '../world/world.js';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { Tokens } from '../../../../server/member/auth/tokens.ts';
+import { createMemberServices } from '../../../../server/member/member-services.ts';
+import type { RaftNode } from '../../../../server/node/raft-node.ts';
+import { PeerNetwork } from '../../../../testing/peer-network.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { plainSecrets as secrets } from '../../../../testing/virtual/plain-secrets.ts';
+import { type MemberDeps, RestoredMember } from '../restore/member.ts';
+import { addressOfMember, ClientNetwork } from '../world/client-network.ts';
+import { SessionEndpoint } from '../world/session-endpoint.ts';
+import { CLUSTER_ID, describeError, type World } from '../world/world.ts';
 
 const VOTERS = [1n, 2n, 3n];
 const TOKEN_TTL_MS = 300_000;

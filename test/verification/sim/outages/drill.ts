@@ -1,13 +1,13 @@
 /** An outage drill: holders with and without `outageGrace` meet an outage, and one of them has a fault of its own. */
-import { CLOCK_DRIFT } from '../../../../client/core/lease-deadline.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { between, chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
-import { drawOutages, type OutageScenario } from '../plan/draw-outages.js';
-import { Tally } from '../workload/tally.js';
-import type { World } from '../world/world.js';
-import { Application, ELECTION } from './application.js';
-import { OutageCluster } from './cluster.js';
-import { describeHold, type Hold, Holds, passes } from './holds.js';
+import { CLOCK_DRIFT } from '../../../../client/core/lease-deadline.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { between, chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.ts';
+import { drawOutages, type OutageScenario } from '../plan/draw-outages.ts';
+import { Tally } from '../workload/tally.ts';
+import type { World } from '../world/world.ts';
+import { Application, ELECTION } from './application.ts';
+import { OutageCluster } from './cluster.ts';
+import { describeHold, type Hold, Holds, passes } from './holds.ts';
 
 const APPLICATIONS = 3;
 /** This lock changes its holder constantly. The holders of the other names never release them. */

@@ -1,7 +1,7 @@
 /** Records the running callbacks of an outage drill, and checks which of them may pass `assertHeld`. */
-import { type Grant, isQuorateError } from '../../../../client/index.js';
-import type { Report } from '../checks/check-report.js';
-import type { OutageScenario } from '../plan/draw-outages.js';
+import { type Grant, isQuorateError } from '../../../../client/index.ts';
+import type { Report } from '../checks/check-report.ts';
+import type { OutageScenario } from '../plan/draw-outages.ts';
 
 export interface Holder {
   readonly name: string;

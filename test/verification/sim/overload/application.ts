@@ -1,10 +1,10 @@
 /** An SDK process that holds one lock throughout an overload drill, and records the results of its other calls. */
-import { type Client, connect, type Grant, put, type QuorateError } from '../../../../client/index.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { withSeededIds } from '../../../../testing/virtual/draws.js';
-import type { Operation } from '../plan/draw-overload.js';
-import type { SdkProcess } from '../world/workload-deps.js';
-import { withSlowHandshake } from './slow-handshake.js';
+import { type Client, connect, type Grant, put, type QuorateError } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { withSeededIds } from '../../../../testing/virtual/draws.ts';
+import type { Operation } from '../plan/draw-overload.ts';
+import type { SdkProcess } from '../world/workload-deps.ts';
+import { withSlowHandshake } from './slow-handshake.ts';
 
 /** The SDK's default. */
 export const TTL_MS = 10_000;
@@ -34,13 +34,14 @@ export interface Call {
 export class Application {
   readonly calls: Call[] = [];
   readonly #nowMs: () => number;
+  readonly process: SdkProcess;
+  readonly client: Client;
+  readonly lock: Grant;
 
-  private constructor(
-    readonly process: SdkProcess,
-    readonly client: Client,
-    readonly lock: Grant,
-    nowMs: () => number,
-  ) {
+  private constructor(process: SdkProcess, client: Client, lock: Grant, nowMs: () => number) {
+    this.process = process;
+    this.client = client;
+    this.lock = lock;
     this.#nowMs = nowMs;
   }
 

@@ -1,6 +1,6 @@
 /** Limits the capacity of the cluster: the session requests that the members have received pass one queue at a fixed rate. */
-import { ClientFrame } from '@quorate/proto/quorate/v1/session.js';
-import type { World } from '../world/world.js';
+import { ClientFrame } from '../../../../proto/gen/quorate/v1/session.ts';
+import type { World } from '../world/world.ts';
 
 /** Returns a function that reports the longest time for which a request has waited. */
 export function limitCapacity(world: World, requestMs: number): () => number {

@@ -1,7 +1,7 @@
 /** Compares the results of the calls of an overload drill with the committed log. */
-import type { Report } from '../checks/check-report.js';
-import type { World } from '../world/world.js';
-import type { Application, Call } from './application.js';
+import type { Report } from '../checks/check-report.ts';
+import type { World } from '../world/world.ts';
+import type { Application, Call } from './application.ts';
 
 export class CallChecks {
   readonly #report: Report;

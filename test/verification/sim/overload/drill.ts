@@ -2,14 +2,14 @@
  * An overload drill: clients make calls at a fixed rate, which rises to a peak and falls again. Durations and the capacity
  * scale with the timeout of the calls, so that every run has a similar number of requests.
  */
-import { between, pick } from '../../../../testing/virtual/draws.js';
-import { drawOverload, type Operation, OPERATIONS, type OverloadScenario } from '../plan/draw-overload.js';
-import { Tally } from '../workload/tally.js';
-import type { Finding, Workload, WorkloadDeps } from '../world/workload-deps.js';
-import type { World } from '../world/world.js';
-import { Application, type Call, REQUESTS, TTL_MS } from './application.js';
-import { limitCapacity } from './bottleneck.js';
-import { CallChecks } from './call-checks.js';
+import { between, pick } from '../../../../testing/virtual/draws.ts';
+import { drawOverload, type Operation, OPERATIONS, type OverloadScenario } from '../plan/draw-overload.ts';
+import { Tally } from '../workload/tally.ts';
+import type { Finding, Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import type { World } from '../world/world.ts';
+import { Application, type Call, REQUESTS, TTL_MS } from './application.ts';
+import { limitCapacity } from './bottleneck.ts';
+import { CallChecks } from './call-checks.ts';
 
 /** The capacity of the cluster, and how often the clients start calls, per timeout. */
 const PER_TIMEOUT = { requests: 120, ticks: 20, quietCalls: 3 } as const;

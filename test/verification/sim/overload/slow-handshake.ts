@@ -1,6 +1,6 @@
 /** A transport whose keepalive streams need several iterations of the event loop to open, like a connection with TLS. */
-import type { Transport } from '../../../../client/transport/transport.js';
-import type { SdkProcess } from '../world/workload-deps.js';
+import type { Transport } from '../../../../client/transport/transport.ts';
+import type { SdkProcess } from '../world/workload-deps.ts';
 
 const ITERATIONS = 10;
 /** In a process that stalls, a timer this short fires after the next stall. */

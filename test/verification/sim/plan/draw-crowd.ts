@@ -1,5 +1,5 @@
 /** Draws the scenario of a crowd drill: more callers wait for one lock than can hold it within their timeouts. */
-import { pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { pick, streamOf } from '../../../../testing/virtual/draws.ts';
 
 export const CROWD_SEEDS = { from: 4_294_000_000, to: 4_294_500_000 } as const;
 

@@ -2,8 +2,8 @@
  * Decides whether a run has permanent disk loss. Such runs change membership through the admin API, which the older
  * simulated release lacks, so they never mix releases.
  */
-import { between, streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from './plan-types.js';
+import { between, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from './plan-types.ts';
 
 /** Lower seeds have no disk loss, so that recorded seeds still reproduce. */
 const FROM_SEED = 2_000_000_000;

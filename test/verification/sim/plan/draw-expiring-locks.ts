@@ -1,6 +1,6 @@
 /** Decides whether the grant clients also use expiring locks. */
-import { pick, streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from './plan-types.js';
+import { pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from './plan-types.ts';
 
 /** Other seeds have only renewed locks, so that recorded seeds still reproduce. */
 export const EXPIRING_LOCK_SEEDS = { from: 880_000_000, to: 890_000_000 } as const;

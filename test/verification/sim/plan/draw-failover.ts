@@ -1,12 +1,12 @@
 /** Turns the plans of a range of seeds into failover drills: one failure at a time, in a cluster with default timeouts. */
-import { pick, streamOf } from '../../../../testing/virtual/draws.js';
-import { isBackupSeed, isRestoreSeed } from './draw-restore.js';
-import { isCrowdSeed } from './draw-crowd.js';
-import { isFleetSeed } from './draw-fleet.js';
-import { isLockDrillSeed } from './draw-lock-drill.js';
-import { isOutageSeed } from './draw-outages.js';
-import { isOverloadSeed } from './draw-overload.js';
-import type { Plan } from './plan-types.js';
+import { pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import { isBackupSeed, isRestoreSeed } from './draw-restore.ts';
+import { isCrowdSeed } from './draw-crowd.ts';
+import { isFleetSeed } from './draw-fleet.ts';
+import { isLockDrillSeed } from './draw-lock-drill.ts';
+import { isOutageSeed } from './draw-outages.ts';
+import { isOverloadSeed } from './draw-overload.ts';
+import type { Plan } from './plan-types.ts';
 
 export const FAILOVER_SEEDS = { from: 4_290_000_000, to: 4_291_000_000 } as const;
 /** The drills from this seed on have one failure, `two slow leaders`. It needs five members. */

@@ -1,7 +1,7 @@
 /**
  * Draws the cluster's first revision, token and ID. A number above 1 simulates a new bootstrap after an older cluster.
  */
-import { streamOf } from '../../../../testing/virtual/draws.js';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
 
 /** Lower seeds always start at 1, so that recorded seeds still reproduce. */
 const FROM_SEED = 3_000_000_000;

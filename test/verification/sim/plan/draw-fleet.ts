@@ -1,5 +1,5 @@
 /** Draws the scenario of a fleet drill: many clients reconnect together to members with a limited handshake rate. */
-import { pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { pick, streamOf } from '../../../../testing/virtual/draws.ts';
 
 export const FLEET_SEEDS = { from: 4_293_000_000, to: 4_294_000_000 } as const;
 

@@ -1,5 +1,5 @@
 /** Draws the space of the runs in which the recipes fill the store, and must drain it again without an operator. */
-import { between, pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { between, pick, streamOf } from '../../../../testing/virtual/draws.ts';
 
 export const FULL_STORE_SEEDS = { from: 4_280_000_000, to: 4_290_000_000 } as const;
 

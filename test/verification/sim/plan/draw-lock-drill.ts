@@ -1,5 +1,5 @@
 /** Draws the scenario of a lock drill: one fault at one step in the life of a lock. */
-import { pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { pick, streamOf } from '../../../../testing/virtual/draws.ts';
 
 export const LOCK_DRILL_SEEDS = { from: 4_291_000_000, to: 4_292_000_000 } as const;
 /** From this seed on, the faults are those of TAKEOVERS, and the subject may use `releaseOnDisconnect`. */

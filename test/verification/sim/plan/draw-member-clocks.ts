@@ -1,6 +1,6 @@
 /** Decides whether the members' wall clocks are synchronized. Schedules, rate limiters and job delays use them. */
-import { between, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from './plan-types.js';
+import { between, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from './plan-types.ts';
 
 /** The largest error of a synchronized wall clock. */
 export const SKEW_MS = 20;

@@ -1,5 +1,5 @@
 /** Draws the scenario of an outage drill: locks with and without `outageGrace`, an outage, and a fault of one holder. */
-import { between, pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { between, pick, streamOf } from '../../../../testing/virtual/draws.ts';
 
 export const OUTAGE_SEEDS = { from: 4_294_900_000, to: 4_294_950_000 } as const;
 /** From this seed on, every holder has both `outageGrace` and `releaseOnDisconnect`. */

@@ -1,6 +1,6 @@
 /** Draws the scenario of an overload drill: one traffic peak against a cluster of limited capacity. */
-import { pick, streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from './plan-types.js';
+import { pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from './plan-types.ts';
 
 export const OVERLOAD_SEEDS = { from: 4_292_000_000, to: 4_293_000_000 } as const;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { drawPlan } from './draw-plan.js';
-import { FAULT_KINDS, type Plan } from './plan-types.js';
+import { drawPlan } from './draw-plan.ts';
+import { FAULT_KINDS, type Plan } from './plan-types.ts';
 
 const plans = Array.from({ length: 500 }, (_, seed) => drawPlan(seed));
 const spread = (of: (plan: Plan) => number): { min: number; max: number } => ({

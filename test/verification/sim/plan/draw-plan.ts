@@ -2,17 +2,17 @@
  * Derives a plan from a seed, in the style of swarm testing: each run enables a random subset of the fault kinds, so
  * that no fault always masks another. Fault strengths, sizes and timeouts are random too.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import { withExpiringLocks } from './draw-expiring-locks.js';
-import { withDrill } from './draw-failover.js';
-import { withMemberClocks } from './draw-member-clocks.js';
-import { withOverload } from './draw-overload.js';
-import { withQueueGroups } from './draw-queue-groups.js';
-import { withRecipes } from './draw-recipes.js';
-import { drawQuotaBytes } from './draw-quota.js';
-import { drawDiskLoss, hasOnlyWriters } from './draw-disk-loss.js';
-import { between, chance, longTail, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import { FAULT_KINDS, type FaultKind, type Plan } from './plan-types.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { withExpiringLocks } from './draw-expiring-locks.ts';
+import { withDrill } from './draw-failover.ts';
+import { withMemberClocks } from './draw-member-clocks.ts';
+import { withOverload } from './draw-overload.ts';
+import { withQueueGroups } from './draw-queue-groups.ts';
+import { withRecipes } from './draw-recipes.ts';
+import { drawQuotaBytes } from './draw-quota.ts';
+import { drawDiskLoss, hasOnlyWriters } from './draw-disk-loss.ts';
+import { between, chance, longTail, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import { FAULT_KINDS, type FaultKind, type Plan } from './plan-types.ts';
 
 const VOTERS = [1, 2, 3, 3, 3, 3, 5, 5, 7] as const;
 const CLIENTS = [2, 3, 4, 6, 8, 8] as const;

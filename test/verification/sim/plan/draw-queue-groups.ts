@@ -1,6 +1,6 @@
 /** Draws the short runs of a queue with groups and a limit. */
-import { between, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from './plan-types.js';
+import { between, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from './plan-types.ts';
 
 export const QUEUE_GROUP_SEEDS = { from: 4_294_950_000, to: 4_294_967_000 } as const;
 

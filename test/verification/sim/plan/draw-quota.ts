@@ -1,6 +1,6 @@
 /** Draws the storage quota of a run's members. It is small enough to be reached, so that the cluster rejects puts. */
-import { hasOnlyWriters } from './draw-disk-loss.js';
-import { longTail, streamOf } from '../../../../testing/virtual/draws.js';
+import { hasOnlyWriters } from './draw-disk-loss.ts';
+import { longTail, streamOf } from '../../../../testing/virtual/draws.ts';
 
 /** Lower seeds have no quota, so that recorded seeds still reproduce. */
 export const QUOTA_FROM_SEED = 4_200_000_000;

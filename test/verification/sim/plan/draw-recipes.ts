@@ -1,8 +1,8 @@
 /** Turns the plans of two ranges of seeds into short runs that have only clients of the recipes. */
-import { between, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import { isFullStoreSeed } from './draw-full-store.js';
-import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.js';
-import type { Plan } from './plan-types.js';
+import { between, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import { isFullStoreSeed } from './draw-full-store.ts';
+import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.ts';
+import type { Plan } from './plan-types.ts';
 
 export const RECIPE_SEEDS = { from: 4_270_000_000, to: 4_280_000_000 } as const;
 /** From this recipe seed up to WORK_SEEDS_FROM, the clients only hold leases with `releaseOnDisconnect`. */

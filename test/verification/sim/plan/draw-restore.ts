@@ -1,5 +1,5 @@
 /** Draws the scenario of a restore drill: all disks return to copies that were taken at different moments. */
-import { pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { pick, streamOf } from '../../../../testing/virtual/draws.ts';
 
 export const RESTORE_SEEDS = { from: 4_294_500_000, to: 4_294_900_000 } as const;
 

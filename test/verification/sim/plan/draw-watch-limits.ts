@@ -1,6 +1,6 @@
 /** Draws the watch limits of a run. Each limit is either the default, which is rarely reached, or a small value. */
-import { WATCH_LIMITS, type WatchLimits } from '../../../../server/watch/watch-limits.js';
-import { longTail, pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { WATCH_LIMITS, type WatchLimits } from '../../../../server/watch/watch-limits.ts';
+import { longTail, pick, streamOf } from '../../../../testing/virtual/draws.ts';
 
 /** Upper bounds of the small limits. */
 const SMALL = {

@@ -1,6 +1,6 @@
 /** Converts a plan to and from JSON, for --minimize and --plan. */
-import { FAULT_KINDS, type FaultKind, type Plan } from './plan-types.js';
-import { UsageError } from '../runner/usage-error.js';
+import { FAULT_KINDS, type FaultKind, type Plan } from './plan-types.ts';
+import { UsageError } from '../runner/usage-error.ts';
 
 type Sizes = Omit<Plan, 'faults'>;
 

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { parseMainOptions } from '../runner/main-options.js';
-import { drawPlan } from './draw-plan.js';
-import { PROFILES, seedsOf } from './profiles.js';
+import { parseMainOptions } from '../runner/main-options.ts';
+import { drawPlan } from './draw-plan.ts';
+import { PROFILES, seedsOf } from './profiles.ts';
 
 const SIM = join(import.meta.dirname, '..');
 const profileOf = (seed: number) => PROFILES.filter(({ from, to }) => seed >= from && seed < to);

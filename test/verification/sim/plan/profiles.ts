@@ -2,28 +2,28 @@
  * The profiles of the simulator. A seed's number selects the features of its run, so that a recorded seed keeps its run
  * when a feature is added. Each profile is one range of seeds. `npm run sim` and the nightly search draw from all of them.
  */
-import { CROWD_SEEDS } from './draw-crowd.js';
-import { DISK_SLICE_SEEDS, LEASE_SLICE_SEEDS } from './draw-deletion-slices.js';
-import { ONLY_WRITERS_FROM_SEED } from './draw-disk-loss.js';
-import { EXPIRING_LOCK_SEEDS } from './draw-expiring-locks.js';
-import { FAILOVER_SEEDS, TWO_SLOW_LEADERS_SEEDS_FROM } from './draw-failover.js';
-import { FLEET_SEEDS } from './draw-fleet.js';
-import { FULL_STORE_SEEDS } from './draw-full-store.js';
-import { LOCK_DRILL_SEEDS, TAKEOVER_SEEDS_FROM } from './draw-lock-drill.js';
-import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.js';
-import { OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM } from './draw-outages.js';
-import { OVERLOAD_SEEDS } from './draw-overload.js';
-import { USERS_FROM_SEED } from './draw-plan.js';
-import { QUEUE_GROUP_SEEDS } from './draw-queue-groups.js';
-import { QUOTA_FROM_SEED } from './draw-quota.js';
-import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from './draw-recipes.js';
-import { REFUSAL_SEEDS } from './draw-refusals.js';
-import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from './draw-release-ops.js';
-import { REQUEST_PAUSE_SEEDS } from './draw-request-pauses.js';
-import { BACKUP_SEEDS, RESTORE_SEEDS } from './draw-restore.js';
-import { SNAPSHOT_REPLAY_SEEDS } from './draw-snapshot-replay.js';
-import { WATCH_PARTS_SEEDS } from './draw-watch-limits.js';
-import { PEER_LEVEL_SEEDS } from '../world/releases.js';
+import { CROWD_SEEDS } from './draw-crowd.ts';
+import { DISK_SLICE_SEEDS, LEASE_SLICE_SEEDS } from './draw-deletion-slices.ts';
+import { ONLY_WRITERS_FROM_SEED } from './draw-disk-loss.ts';
+import { EXPIRING_LOCK_SEEDS } from './draw-expiring-locks.ts';
+import { FAILOVER_SEEDS, TWO_SLOW_LEADERS_SEEDS_FROM } from './draw-failover.ts';
+import { FLEET_SEEDS } from './draw-fleet.ts';
+import { FULL_STORE_SEEDS } from './draw-full-store.ts';
+import { LOCK_DRILL_SEEDS, TAKEOVER_SEEDS_FROM } from './draw-lock-drill.ts';
+import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.ts';
+import { OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM } from './draw-outages.ts';
+import { OVERLOAD_SEEDS } from './draw-overload.ts';
+import { USERS_FROM_SEED } from './draw-plan.ts';
+import { QUEUE_GROUP_SEEDS } from './draw-queue-groups.ts';
+import { QUOTA_FROM_SEED } from './draw-quota.ts';
+import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from './draw-recipes.ts';
+import { REFUSAL_SEEDS } from './draw-refusals.ts';
+import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from './draw-release-ops.ts';
+import { REQUEST_PAUSE_SEEDS } from './draw-request-pauses.ts';
+import { BACKUP_SEEDS, RESTORE_SEEDS } from './draw-restore.ts';
+import { SNAPSHOT_REPLAY_SEEDS } from './draw-snapshot-replay.ts';
+import { WATCH_PARTS_SEEDS } from './draw-watch-limits.ts';
+import { PEER_LEVEL_SEEDS } from '../world/releases.ts';
 
 export interface Profile {
   readonly name: string;

@@ -1,9 +1,9 @@
 /** Checks the progress of a queue against the committed log: which jobs completed, and why the others did not. */
-import type { Job } from '../../../../client/index.js';
-import { decodeConsumer, queueKeys, tryDecodeJob } from '../../../../common/recipes/queue.js';
-import type { WorkloadDeps } from '../world/workload-deps.js';
-import type { Deployment } from './deployment.js';
-import { WorkChecks } from './work-checks.js';
+import type { Job } from '../../../../client/index.ts';
+import { decodeConsumer, queueKeys, tryDecodeJob } from '../../../../common/recipes/queue.ts';
+import type { WorkloadDeps } from '../world/workload-deps.ts';
+import type { Deployment } from './deployment.ts';
+import { WorkChecks } from './work-checks.ts';
 
 export type JobKind = 'plain' | 'poison' | 'hangs once' | 'new schema' | 'rerun';
 export type Role = 'healthy' | 'broken' | 'old schema';

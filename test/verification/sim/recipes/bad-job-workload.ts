@@ -2,13 +2,13 @@
  * The workload of a queue with bad jobs and bad consumers. Jobs arrive during the faults, and again when the cluster is
  * healthy. Every healthy job must complete, and only the bad jobs may become dead letters.
  */
-import type { Job } from '../../../../client/index.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { between, chance, pick, pickSome } from '../workload/draw.js';
-import type { MakeWorkload, Workload, WorkloadDeps } from '../world/workload-deps.js';
-import { BadJobChecks, BROKEN_HOST, type JobKind, type Role } from './bad-job-checks.js';
-import { Deployment, type Pod, sleep } from './deployment.js';
-import { isExpected, numbers } from './recipe-process.js';
+import type { Job } from '../../../../client/index.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { between, chance, pick, pickSome } from '../workload/draw.ts';
+import type { MakeWorkload, Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import { BadJobChecks, BROKEN_HOST, type JobKind, type Role } from './bad-job-checks.ts';
+import { Deployment, type Pod, sleep } from './deployment.ts';
+import { isExpected, numbers } from './recipe-process.ts';
 
 const HAZARDS = ['poison job', 'broken consumer', 'hung handler', 'two schemas', 'reruns'] as const;
 export type Hazard = (typeof HAZARDS)[number];

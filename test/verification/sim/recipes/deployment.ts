@@ -1,10 +1,10 @@
 /** Runs simulated SDK processes as an orchestrator does: it restarts a process that ends, and can replace a process. */
-import { isQuorateError } from '../../../../client/index.js';
-import { Findings } from '../workload/findings.js';
-import { Tally } from '../workload/tally.js';
-import type { WorkloadDeps } from '../world/workload-deps.js';
-import { connectProcess } from './process-pool.js';
-import type { ProcessArgs } from './recipe-process.js';
+import { isQuorateError } from '../../../../client/index.ts';
+import { Findings } from '../workload/findings.ts';
+import { Tally } from '../workload/tally.ts';
+import type { WorkloadDeps } from '../world/workload-deps.ts';
+import { connectProcess } from './process-pool.ts';
+import type { ProcessArgs } from './recipe-process.ts';
 
 /** The code of a process. It must run until the process ends. */
 export type Program = (pod: Pod) => Promise<void>;

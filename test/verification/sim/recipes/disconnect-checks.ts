@@ -1,9 +1,9 @@
 /** Compares one lease of a run with disconnects against the committed log and the records of its proxy. */
-import { leaseIdNumber } from '../../../../client/core/ids.js';
-import type { Lease } from '../../../../client/index.js';
-import type { LeaseEnding } from '../../checkers/lease-life.js';
-import type { KeepaliveProxy, SeenRenewal } from './keepalive-proxy.js';
-import type { ProcessArgs } from './recipe-process.js';
+import { leaseIdNumber } from '../../../../client/core/ids.ts';
+import type { Lease } from '../../../../client/index.ts';
+import type { LeaseEnding } from '../../checkers/lease-life.ts';
+import type { KeepaliveProxy, SeenRenewal } from './keepalive-proxy.ts';
+import type { ProcessArgs } from './recipe-process.ts';
 
 /** Bounds on the rate of any clock, against true time. */
 const RATE = { min: 0.88, max: 1.12 } as const;

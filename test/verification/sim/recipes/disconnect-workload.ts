@@ -2,15 +2,15 @@
  * The workload of `releaseOnDisconnect`. SDK processes hold leases with and without the option, while a proxy closes
  * one or all of their keepalive streams on one side or on both, and lets members learn of a close late.
  */
-import { isQuorateError } from '../../../../client/index.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { between, chance, pick } from '../workload/draw.js';
-import type { MakeWorkload, SdkDeps, Target } from '../world/workload-deps.js';
-import { sleep } from './deployment.js';
-import { CheckedLease } from './disconnect-checks.js';
-import { KeepaliveProxy } from './keepalive-proxy.js';
-import { type Process, ProcessPool } from './process-pool.js';
-import type { ProcessArgs } from './recipe-process.js';
+import { isQuorateError } from '../../../../client/index.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { between, chance, pick } from '../workload/draw.ts';
+import type { MakeWorkload, SdkDeps, Target } from '../world/workload-deps.ts';
+import { sleep } from './deployment.ts';
+import { CheckedLease } from './disconnect-checks.ts';
+import { KeepaliveProxy } from './keepalive-proxy.ts';
+import { type Process, ProcessPool } from './process-pool.ts';
+import type { ProcessArgs } from './recipe-process.ts';
 
 interface LeaseKind {
   readonly ttl: number;

@@ -2,13 +2,13 @@
  * One simulated process that fills the store with jobs, consumes them from time to time, and takes a lock. Its registry,
  * partitions and feed are those of a WorkProcess.
  */
-import { type Codec, isQuorateError, type Job, put, type Queue } from '../../../../client/index.js';
-import { decodeJob } from '../../../../common/recipes/queue.js';
-import type { FullStore } from '../plan/draw-full-store.js';
-import { between, chance } from '../workload/draw.js';
-import { isExpected, numbers, type ProcessArgs } from './recipe-process.js';
-import { ATTEMPTS, type WorkChecks } from './work-checks.js';
-import { type WorkMix, WorkProcess } from './work-process.js';
+import { type Codec, isQuorateError, type Job, put, type Queue } from '../../../../client/index.ts';
+import { decodeJob } from '../../../../common/recipes/queue.ts';
+import type { FullStore } from '../plan/draw-full-store.ts';
+import { between, chance } from '../workload/draw.ts';
+import { isExpected, numbers, type ProcessArgs } from './recipe-process.ts';
+import { ATTEMPTS, type WorkChecks } from './work-checks.ts';
+import { type WorkMix, WorkProcess } from './work-process.ts';
 
 /** More jobs than any store has room for. */
 export const FULL_DEPTH_MAX = 300;

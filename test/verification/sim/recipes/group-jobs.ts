@@ -1,8 +1,8 @@
 /** The jobs of a queue with groups, as the producers, the callbacks and the operator observe them. */
-import type { Job } from '../../../../client/index.js';
-import type { GroupScenario } from '../plan/draw-queue-groups.js';
-import type { Findings } from '../workload/findings.js';
-import type { Pod } from './deployment.js';
+import type { Job } from '../../../../client/index.ts';
+import type { GroupScenario } from '../plan/draw-queue-groups.ts';
+import type { Findings } from '../workload/findings.ts';
+import type { Pod } from './deployment.ts';
 
 export interface NewGroupJob {
   readonly id: string;

@@ -2,11 +2,11 @@
  * Replays the committed changes of a queue with groups, and checks each revision against a model: one list of jobs for each
  * group, of which only the first may be active.
  */
-import type { Event } from '../../../../server/state/model/result.js';
-import type { GroupScenario } from '../plan/draw-queue-groups.js';
-import type { Findings } from '../workload/findings.js';
-import type { Tally } from '../workload/tally.js';
-import type { GroupJob, GroupJobs } from './group-jobs.js';
+import type { Event } from '../../../../server/state/model/result.ts';
+import type { GroupScenario } from '../plan/draw-queue-groups.ts';
+import type { Findings } from '../workload/findings.ts';
+import type { Tally } from '../workload/tally.ts';
+import type { GroupJob, GroupJobs } from './group-jobs.ts';
 
 export const QUEUE_PREFIX = 'queue/q/';
 

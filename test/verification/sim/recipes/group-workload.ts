@@ -2,16 +2,16 @@
  * The workload of a queue with groups and a limit. Bursts of short jobs make the consumers claim ahead. Some jobs fail, are
  * delayed or are reruns, and an operator cancels and releases jobs, and retries or deletes the dead letters.
  */
-import { type Job, put, type Queue } from '../../../../client/index.js';
-import { drawGroupScenario, type GroupScenario } from '../plan/draw-queue-groups.js';
-import type { Plan } from '../plan/plan-types.js';
-import { chance, pick } from '../workload/draw.js';
-import type { Workload, WorkloadDeps } from '../world/workload-deps.js';
-import { Deployment, type Pod, sleep } from './deployment.js';
-import { type GroupJob, GroupJobs } from './group-jobs.js';
-import { GroupLogChecks, QUEUE_PREFIX } from './group-log-checks.js';
-import { isExpected, numbers } from './recipe-process.js';
-import { WorkChecks } from './work-checks.js';
+import { type Job, put, type Queue } from '../../../../client/index.ts';
+import { drawGroupScenario, type GroupScenario } from '../plan/draw-queue-groups.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { chance, pick } from '../workload/draw.ts';
+import type { Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import { Deployment, type Pod, sleep } from './deployment.ts';
+import { type GroupJob, GroupJobs } from './group-jobs.ts';
+import { GroupLogChecks, QUEUE_PREFIX } from './group-log-checks.ts';
+import { isExpected, numbers } from './recipe-process.ts';
+import { WorkChecks } from './work-checks.ts';
 
 const PROCESS = { ttl: 2_000, attempts: 2, backoff: 50 } as const;
 const CALL = { timeout: 3_000 } as const;

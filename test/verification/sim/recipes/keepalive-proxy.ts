@@ -1,8 +1,8 @@
 /** A faulty proxy in front of the keepalive streams of one SDK process. It records what passes, for the checks. */
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import type { Connection, Stream, StreamHandler, Transport } from '../../../../client/transport/transport.js';
-import { HEARTBEATS_HEADER } from '../../../../common/heartbeats.js';
-import type { ClientStream } from '../../../../testing/virtual/client-stream.js';
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../../proto/gen/etcd/lease.ts';
+import type { Connection, Stream, StreamHandler, Transport } from '../../../../client/transport/transport.ts';
+import { HEARTBEATS_HEADER } from '../../../../common/heartbeats.ts';
+import type { ClientStream } from '../../../../testing/virtual/client-stream.ts';
 
 const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
 

@@ -1,11 +1,11 @@
 /** Keeps the plan's number of SDK processes running, and closes or kills each of them after a random life. */
-import { type Random, seededRandom } from '../../../../server/lib/random.js';
-import { chance, pick } from '../workload/draw.js';
-import { Findings } from '../workload/findings.js';
-import { connectSdk } from '../workload/sdk-connect.js';
-import { Tally } from '../workload/tally.js';
-import type { WorkloadDeps } from '../world/workload-deps.js';
-import type { ProcessArgs } from './recipe-process.js';
+import { type Random, seededRandom } from '../../../../server/lib/random.ts';
+import { chance, pick } from '../workload/draw.ts';
+import { Findings } from '../workload/findings.ts';
+import { connectSdk } from '../workload/sdk-connect.ts';
+import { Tally } from '../workload/tally.ts';
+import type { WorkloadDeps } from '../world/workload-deps.ts';
+import type { ProcessArgs } from './recipe-process.ts';
 
 export interface Process {
   start(): void;

@@ -1,12 +1,12 @@
 /** Compares what the clients of the data recipes saw with the events of the committed log. */
-import type { AddResult, Mirror, Outcome, RateLimiterOptions } from '../../../../client/index.js';
-import type { Event } from '../../../../server/state/model/result.js';
-import { SKEW_MS } from '../plan/draw-member-clocks.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { Findings } from '../workload/findings.js';
-import { WALL_START } from '../../../../testing/virtual/process.js';
-import type { WorkloadDeps } from '../world/workload-deps.js';
-import { ClockChecks } from './recipe-clocks.js';
+import type { AddResult, Mirror, Outcome, RateLimiterOptions } from '../../../../client/index.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
+import { SKEW_MS } from '../plan/draw-member-clocks.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { Findings } from '../workload/findings.ts';
+import { WALL_START } from '../../../../testing/virtual/process.ts';
+import type { WorkloadDeps } from '../world/workload-deps.ts';
+import { ClockChecks } from './recipe-clocks.ts';
 
 export const BOUNDED_KEYS_MAX = 3;
 /** The fastest that a member's clock runs under the fault `clockRate`. */

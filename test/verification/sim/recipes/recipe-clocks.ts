@@ -1,9 +1,9 @@
 /** Compares the time that the members send to clients with true time. */
-import { WALL_START } from '../../../../testing/virtual/process.js';
-import { SKEW_MS } from '../plan/draw-member-clocks.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { Findings } from '../workload/findings.js';
-import type { WorkloadDeps } from '../world/workload-deps.js';
+import { WALL_START } from '../../../../testing/virtual/process.ts';
+import { SKEW_MS } from '../plan/draw-member-clocks.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { Findings } from '../workload/findings.ts';
+import type { WorkloadDeps } from '../world/workload-deps.ts';
 
 const SAMPLE_MS = 10;
 const ROUNDING_MS = 2;

@@ -1,9 +1,9 @@
 /** SDK processes share one rate limiter, in half of the runs while one member's wall clock is wrong. */
-import { pick } from '../workload/draw.js';
-import type { MakeWorkload } from '../world/workload-deps.js';
-import { ProcessPool } from './process-pool.js';
-import { RecipeChecks } from './recipe-checks.js';
-import { type Mix, RecipeProcess } from './recipe-process.js';
+import { pick } from '../workload/draw.ts';
+import type { MakeWorkload } from '../world/workload-deps.ts';
+import { ProcessPool } from './process-pool.ts';
+import { RecipeChecks } from './recipe-checks.ts';
+import { type Mix, RecipeProcess } from './recipe-process.ts';
 
 export const makeLimiterWorkload: MakeWorkload = (plan, deps) => {
   const { random } = deps;

@@ -10,14 +10,14 @@ import {
   type Mirror,
   type RateLimiterOptions,
   revision,
-} from '../../../../client/index.js';
-import { isUnavailable } from '../../../../client/core/quorate-error.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { between, chance, pick } from '../workload/draw.js';
-import type { Findings } from '../workload/findings.js';
-import type { Tally } from '../workload/tally.js';
-import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
-import { BOUNDED_KEYS_MAX, type RecipeChecks } from './recipe-checks.js';
+} from '../../../../client/index.ts';
+import { isUnavailable } from '../../../../client/core/quorate-error.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { between, chance, pick } from '../workload/draw.ts';
+import type { Findings } from '../workload/findings.ts';
+import type { Tally } from '../workload/tally.ts';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.ts';
+import { BOUNDED_KEYS_MAX, type RecipeChecks } from './recipe-checks.ts';
 
 export const ACTIONS = ['add', 'id', 'once', 'permit', 'mirror', 'expire', 'append', 'transfer'] as const;
 

@@ -3,24 +3,24 @@
  * In another, they share a registry, partitions, a queue and a feed. The third does that with too little space. The checks
  * compare what the processes saw with the log.
  */
-import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
-import { isQueueGroupSeed } from '../plan/draw-queue-groups.js';
-import { isDisconnectSeed, isWorkSeed, MIRROR_SEEDS_FROM, progressWorkloadOf } from '../plan/draw-recipes.js';
-import type { Plan } from '../plan/plan-types.js';
-import { isLimiterSeed } from '../plan/draw-member-clocks.js';
-import { between, pick, pickSome } from '../workload/draw.js';
-import type { MakeWorkload, Workload, WorkloadDeps } from '../world/workload-deps.js';
-import { makeBadJobWorkload } from './bad-job-workload.js';
-import { makeDisconnectWorkload } from './disconnect-workload.js';
-import { DRAIN_MS, FULL_DEPTH_MAX, FullStoreProcess } from './full-store-process.js';
-import { GroupWorkload } from './group-workload.js';
-import { type Process, ProcessPool } from './process-pool.js';
-import { RecipeChecks } from './recipe-checks.js';
-import { makeLimiterWorkload } from './recipe-limiter-workload.js';
-import { ACTIONS, type Mix, type ProcessArgs, RecipeProcess } from './recipe-process.js';
-import { makeSurgeWorkload } from './surge-workload.js';
-import { DEPTH_MAX, WorkChecks } from './work-checks.js';
-import { drawWorkMix, WorkProcess } from './work-process.js';
+import { drawFullStore, type FullStore } from '../plan/draw-full-store.ts';
+import { isQueueGroupSeed } from '../plan/draw-queue-groups.ts';
+import { isDisconnectSeed, isWorkSeed, MIRROR_SEEDS_FROM, progressWorkloadOf } from '../plan/draw-recipes.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { isLimiterSeed } from '../plan/draw-member-clocks.ts';
+import { between, pick, pickSome } from '../workload/draw.ts';
+import type { MakeWorkload, Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import { makeBadJobWorkload } from './bad-job-workload.ts';
+import { makeDisconnectWorkload } from './disconnect-workload.ts';
+import { DRAIN_MS, FULL_DEPTH_MAX, FullStoreProcess } from './full-store-process.ts';
+import { GroupWorkload } from './group-workload.ts';
+import { type Process, ProcessPool } from './process-pool.ts';
+import { RecipeChecks } from './recipe-checks.ts';
+import { makeLimiterWorkload } from './recipe-limiter-workload.ts';
+import { ACTIONS, type Mix, type ProcessArgs, RecipeProcess } from './recipe-process.ts';
+import { makeSurgeWorkload } from './surge-workload.ts';
+import { DEPTH_MAX, WorkChecks } from './work-checks.ts';
+import { drawWorkMix, WorkProcess } from './work-process.ts';
 
 const LIVES_MS = [5_000, 15_000, 60_000] as const;
 

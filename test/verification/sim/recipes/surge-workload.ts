@@ -2,11 +2,11 @@
  * The workload of surge deploys: a new partition worker starts before an old one stops. Once the cluster is healthy, the
  * partitions of a stopped worker must have new owners long before `rebalanceDelay` has passed.
  */
-import type { Partition } from '../../../../client/index.js';
-import { chance, pick } from '../workload/draw.js';
-import type { MakeWorkload, WorkloadDeps } from '../world/workload-deps.js';
-import { Deployment, type Program, sleep } from './deployment.js';
-import { PARTITIONS, WorkChecks } from './work-checks.js';
+import type { Partition } from '../../../../client/index.ts';
+import { chance, pick } from '../workload/draw.ts';
+import type { MakeWorkload, WorkloadDeps } from '../world/workload-deps.ts';
+import { Deployment, type Program, sleep } from './deployment.ts';
+import { PARTITIONS, WorkChecks } from './work-checks.ts';
 
 const TTL_MS = 2_000;
 const REBALANCE_DELAY_MS = 4_000;

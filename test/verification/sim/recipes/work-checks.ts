@@ -1,9 +1,9 @@
 /** Compares what partition workers, queue consumers and feed consumers saw with the events of the committed log. */
-import type { FeedBatch, Job, Partition } from '../../../../client/index.js';
-import type { StoredJob } from '../../../../common/recipes/queue.js';
-import type { Event } from '../../../../server/state/model/result.js';
-import type { Findings } from '../workload/findings.js';
-import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
+import type { FeedBatch, Job, Partition } from '../../../../client/index.ts';
+import type { StoredJob } from '../../../../common/recipes/queue.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
+import type { Findings } from '../workload/findings.ts';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.ts';
 
 export const PARTITIONS = 5;
 export const ATTEMPTS = 2;

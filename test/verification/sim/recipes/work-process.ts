@@ -9,11 +9,11 @@ import {
   put,
   QuorateError,
   type Queue,
-} from '../../../../client/index.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { between, chance, pick, pickSome } from '../workload/draw.js';
-import { isExpected, numbers, type ProcessArgs } from './recipe-process.js';
-import { ATTEMPTS, DEPTH_MAX, FED, PARTITIONS, type WorkChecks } from './work-checks.js';
+} from '../../../../client/index.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { between, chance, pick, pickSome } from '../workload/draw.ts';
+import { isExpected, numbers, type ProcessArgs } from './recipe-process.ts';
+import { ATTEMPTS, DEPTH_MAX, FED, PARTITIONS, type WorkChecks } from './work-checks.ts';
 
 const RECIPES = ['registry', 'partitions', 'queue', 'feed'] as const;
 export const WORK_COUNTERS = [

@@ -1,10 +1,10 @@
 /** Takes a backup of a cluster with expiring locks, restores it, and measures when the restored locks end. */
-import type { Random } from '../../../../server/lib/random.js';
-import { PeerNetwork } from '../../../../testing/peer-network.js';
-import { chance, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import { acquire, lockNames } from '../../../server/state/grant-commands.js';
-import { describeError, type World } from '../world/world.js';
-import { type MemberDeps, RestoredMember } from './member.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { PeerNetwork } from '../../../../testing/peer-network.ts';
+import { chance, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import { acquire, lockNames } from '../../../server/state/grant-commands.ts';
+import { describeError, type World } from '../world/world.ts';
+import { type MemberDeps, RestoredMember } from './member.ts';
 
 const DURATIONS_MS = [300, 2_000, 6_000, 15_000] as const;
 const NAMES = lockNames(6);

@@ -1,12 +1,12 @@
 /** Copies the disks one after another under writes, restores all copies, and starts a majority before the other members. */
-import type { Random } from '../../../../server/lib/random.js';
-import type { Fatal } from '../../../../server/node/fatal.js';
-import { PeerNetwork } from '../../../../testing/peer-network.js';
-import { chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
-import { get, put } from '../../../server/node/requests.js';
-import { drawRestore, type RestoreScenario } from '../plan/draw-restore.js';
-import { describeError, type World } from '../world/world.js';
-import { type MemberDeps, RestoredMember } from './member.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { Fatal } from '../../../../server/node/fatal.ts';
+import { PeerNetwork } from '../../../../testing/peer-network.ts';
+import { chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.ts';
+import { get, put } from '../../../server/node/requests.ts';
+import { drawRestore, type RestoreScenario } from '../plan/draw-restore.ts';
+import { describeError, type World } from '../world/world.ts';
+import { type MemberDeps, RestoredMember } from './member.ts';
 
 const PROGRESS_MS_MAX = 30_000;
 /** The first write after the restore. Every value of the old history is lower. */

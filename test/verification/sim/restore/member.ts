@@ -1,25 +1,25 @@
 /** A member of a restore drill. It is no host of the `World`, whose checks assume that a disk never returns to a copy. */
-import { restoreMember } from '../../../../server/backup/restore-member.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { NodeGrantMember } from '../../../../server/member/grant-member.js';
-import { KvMember } from '../../../../server/member/kv-member.js';
-import { rebuildState } from '../../../../server/node/apply/rebuild.js';
-import type { Fatal } from '../../../../server/node/fatal.js';
-import { termFloorAt } from '../../../../server/node/options.js';
-import type { PeerMessage } from '../../../../server/node/ports.js';
-import { RaftNode } from '../../../../server/node/raft-node.js';
-import { LeasedKeys } from '../../../../server/state/lease/leased-keys.js';
-import { LAST_RESERVED } from '../../../../server/state/model/caller.js';
-import type { MemberRecord } from '../../../../server/state/model/result.js';
-import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
-import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.js';
-import { openMemberStore } from '../../../../server/storage/open-member-store.js';
-import type { MemberProcess, PeerNetwork } from '../../../../testing/peer-network.js';
-import { VirtualDisk } from '../../../../testing/virtual/disk.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { simEngine } from '../../../../testing/virtual/engine.js';
-import { SimProcess } from '../../../../testing/virtual/process.js';
-import { CLUSTER_ID, type World } from '../world/world.js';
+import { restoreMember } from '../../../../server/backup/restore-member.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { NodeGrantMember } from '../../../../server/member/grant-member.ts';
+import { KvMember } from '../../../../server/member/kv-member.ts';
+import { rebuildState } from '../../../../server/node/apply/rebuild.ts';
+import type { Fatal } from '../../../../server/node/fatal.ts';
+import { termFloorAt } from '../../../../server/node/options.ts';
+import type { PeerMessage } from '../../../../server/node/ports.ts';
+import { RaftNode } from '../../../../server/node/raft-node.ts';
+import { LeasedKeys } from '../../../../server/state/lease/leased-keys.ts';
+import { LAST_RESERVED } from '../../../../server/state/model/caller.ts';
+import type { MemberRecord } from '../../../../server/state/model/result.ts';
+import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
+import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.ts';
+import { openMemberStore } from '../../../../server/storage/open-member-store.ts';
+import type { MemberProcess, PeerNetwork } from '../../../../testing/peer-network.ts';
+import { VirtualDisk } from '../../../../testing/virtual/disk.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { simEngine } from '../../../../testing/virtual/engine.ts';
+import { SimProcess } from '../../../../testing/virtual/process.ts';
+import { CLUSTER_ID, type World } from '../world/world.ts';
 
 const START_DATE = Date.UTC(2027, 0);
 
@@ -49,11 +49,10 @@ export class RestoredMember {
   readonly #identityFile = new MemoryIdentityFile();
   #volume: Volume;
   #current: MemberProcess | undefined;
+  readonly id: bigint;
 
-  constructor(
-    readonly id: bigint,
-    deps: MemberDeps,
-  ) {
+  constructor(id: bigint, deps: MemberDeps) {
+    this.id = id;
     this.#deps = deps;
     this.#volume = new Volume(deps.world, id);
   }

@@ -1,6 +1,6 @@
 /**
  * Compiles a module and its imports into one script, in memory. The simulator starts and runs faster as one script than
- * under tsx or Vitest, which load hundreds of files and wrap functions or imports.
+ * from its hundreds of modules, especially under Vitest, which wraps imports.
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
@@ -24,7 +24,6 @@ export async function bundle(entry: URL, edits: SourceEdits = new Map()): Promis
     format: 'iife',
     globalName: EXPORTS,
     banner: { js: "'use strict';" },
-    conditions: ['quorate-source'],
     define: { 'import.meta.url': JSON.stringify(entry.href) },
     supported: { 'dynamic-import': false },
     logLevel: 'silent',

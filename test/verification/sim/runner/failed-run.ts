@@ -1,6 +1,6 @@
 /** Returns the result for a run that was aborted, for example by an exception or the death of its worker. */
-import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.js';
-import type { SeedResult } from './seed-result.js';
+import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.ts';
+import type { SeedResult } from './seed-result.ts';
 
 export function failedRun(plan: Plan, checker: string, message: string): SeedResult {
   const faults = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0])) as Record<FaultKind, number>;

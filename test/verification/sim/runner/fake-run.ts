@@ -1,6 +1,6 @@
 /** A fake plan and fake results, for testing the runner without running a simulation. */
-import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.js';
-import type { SeedResult, Violation } from './seed-result.js';
+import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.ts';
+import type { SeedResult, Violation } from './seed-result.ts';
 
 export const FAKE_PLAN: Plan = {
   seed: 1,

@@ -1,9 +1,9 @@
 /** A fake worker for run-many.slow.test.ts. The seed selects whether it succeeds, throws, dies or hangs. */
-import { fakeResult } from './fake-run.js';
-import { FAKE_SEEDS } from './fake-seeds.js';
-import type { Plan } from '../plan/plan-types.js';
-import { serveRuns } from './run-many-serve.js';
-import type { SeedResult } from './seed-result.js';
+import { fakeResult } from './fake-run.ts';
+import { FAKE_SEEDS } from './fake-seeds.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { serveRuns } from './run-many-serve.ts';
+import type { SeedResult } from './seed-result.ts';
 
 async function run(plan: Plan): Promise<SeedResult> {
   switch (plan.seed) {

@@ -1,8 +1,8 @@
 /** Parses and validates the command line of `npm run sim`. */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { type Profile, PROFILES } from '../plan/profiles.js';
-import { UsageError } from './usage-error.js';
+import { type Profile, PROFILES } from '../plan/profiles.ts';
+import { UsageError } from './usage-error.ts';
 
 export type MainOptions =
   | { readonly action: 'help' }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { FAKE_PLAN, fakeResult } from './fake-run.js';
-import { minimize, RUNS_MAX } from './minimize.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { SeedResult } from './seed-result.js';
+import { FAKE_PLAN, fakeResult } from './fake-run.ts';
+import { minimize, RUNS_MAX } from './minimize.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { SeedResult } from './seed-result.ts';
 
 /** Returns a result that violates `checker` at 3,000 ms or at the end of the run. Undefined gives a passing result. */
 function failing(plan: Plan, checker: string | undefined): SeedResult {

@@ -2,8 +2,8 @@
  * Shrinks a failing plan while the same check still fails: a shorter run, fewer faults, members and clients, and weaker
  * faults. The search is greedy and stops when no single step helps, or after RUNS_MAX runs.
  */
-import { FAULT_KINDS, type Plan } from '../plan/plan-types.js';
-import type { SeedResult } from './seed-result.js';
+import { FAULT_KINDS, type Plan } from '../plan/plan-types.ts';
+import type { SeedResult } from './seed-result.ts';
 
 export const RUNS_MAX = 400;
 const FAULTY_MS_MIN = 50;

@@ -1,5 +1,5 @@
 /** Shows the progress of a batch of runs on stderr. On a terminal it rewrites one line; otherwise it appends lines. */
-import type { Totals } from './report-totals.js';
+import type { Totals } from './report-totals.ts';
 
 const TERMINAL_MS = 1_000;
 /** Update interval when stderr is not a terminal. */

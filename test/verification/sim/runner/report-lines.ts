@@ -1,6 +1,6 @@
 /** Formats plans and run results for the terminal. */
-import type { Plan } from '../plan/plan-types.js';
-import type { SeedResult } from './seed-result.js';
+import type { Plan } from '../plan/plan-types.ts';
+import type { SeedResult } from './seed-result.ts';
 
 /** Describes a failed run. `again` is the command that reproduces it. */
 export function failureText({ plan, violation }: SeedResult, again: string): string {

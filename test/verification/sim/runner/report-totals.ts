@@ -1,6 +1,6 @@
 /** Sums the results of many runs, and formats the summary line, the progress line and the tables. */
-import { FAULT_KINDS, type FaultKind } from '../plan/plan-types.js';
-import type { SeedResult } from './seed-result.js';
+import { FAULT_KINDS, type FaultKind } from '../plan/plan-types.ts';
+import type { SeedResult } from './seed-result.ts';
 
 export class Totals {
   readonly #workers: number;

@@ -2,10 +2,10 @@
  * Runs plans one at a time in a worker process, for callers such as the minimizer that choose each plan from the last
  * result.
  */
-import type { Plan } from '../plan/plan-types.js';
-import { SEED_MS_MAX } from './run-many.js';
-import { WorkerProcess, type WorkerProgram } from './worker-process.js';
-import type { SeedResult } from './seed-result.js';
+import type { Plan } from '../plan/plan-types.ts';
+import { SEED_MS_MAX } from './run-many.ts';
+import { WorkerProcess, type WorkerProgram } from './worker-process.ts';
+import type { SeedResult } from './seed-result.ts';
 
 export class SerialRuns {
   readonly #program: WorkerProgram;

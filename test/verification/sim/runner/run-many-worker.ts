@@ -1,5 +1,5 @@
 /** Entry point of the worker processes that run-many.ts starts. */
-import { runPlan } from './run-seed.js';
-import { serveRuns } from './run-many-serve.js';
+import { runPlan } from './run-seed.ts';
+import { serveRuns } from './run-many-serve.ts';
 
 serveRuns((plan) => runPlan(plan));

@@ -1,11 +1,11 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { FAKE_PLAN } from './fake-run.js';
-import { FAKE_SEEDS } from './fake-seeds.js';
-import { runMany } from './run-many.js';
-import { SerialRuns } from './run-many-serial.js';
-import { WorkerStartError, workerProgram } from './worker-process.js';
-import type { SeedResult } from './seed-result.js';
+import { FAKE_PLAN } from './fake-run.ts';
+import { FAKE_SEEDS } from './fake-seeds.ts';
+import { runMany } from './run-many.ts';
+import { SerialRuns } from './run-many-serial.ts';
+import { WorkerStartError, workerProgram } from './worker-process.ts';
+import type { SeedResult } from './seed-result.ts';
 
 const FAKE = await workerProgram(new URL('fake-worker.ts', import.meta.url));
 

@@ -1,10 +1,10 @@
 /**
  * Runs plans in a pool of worker processes. A worker that dies or hangs fails only its current plan, and is replaced.
  */
-import type { Plan } from '../plan/plan-types.js';
-import type { SourceEdits } from './bundle.js';
-import { WorkerProcess, type WorkerProgram, workerProgram } from './worker-process.js';
-import type { SeedResult } from './seed-result.js';
+import type { Plan } from '../plan/plan-types.ts';
+import type { SourceEdits } from './bundle.ts';
+import { WorkerProcess, type WorkerProgram, workerProgram } from './worker-process.ts';
+import type { SeedResult } from './seed-result.ts';
 
 export interface RunManyJob {
   readonly plans: Iterable<Plan>;

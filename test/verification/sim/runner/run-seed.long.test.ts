@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { runs } from '../../../harness/seed.js';
-import { runPlan, runSeed, SimDisk } from '../bundled.js';
-import { drawPlan } from '../plan/draw-plan.js';
-import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.js';
+import { runs } from '../../../harness/seed.ts';
+import { runPlan, runSeed, SimDisk } from '../bundled.ts';
+import { drawPlan } from '../plan/draw-plan.ts';
+import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.ts';
 
 /** A seed whose run has few events. */
 const SMALL_SEED = 11;

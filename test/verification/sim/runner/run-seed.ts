@@ -2,39 +2,39 @@
  * Runs one simulation: the fault phase, the quiet phase and the final history checks. The same plan gives the same run
  * on every machine. A violation is returned in the result, not thrown.
  */
-import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
-import { FailoverDrill } from '../failover/drill.js';
-import { CrowdDrill } from '../crowd/drill.js';
-import { FleetDrill } from '../fleet/drill.js';
-import { LockDrill } from '../locks/drill.js';
-import { OutageDrill } from '../outages/drill.js';
-import { OverloadDrill } from '../overload/drill.js';
-import { BackupDrill } from '../restore/backup-drill.js';
-import { RestoreDrill } from '../restore/drill.js';
-import { isBackupSeed, isRestoreSeed } from '../plan/draw-restore.js';
-import { isOutageSeed } from '../plan/draw-outages.js';
-import { isOverloadSeed } from '../plan/draw-overload.js';
-import { isLockDrillSeed } from '../plan/draw-lock-drill.js';
-import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
-import { isFailoverSeed } from '../plan/draw-failover.js';
-import { isCrowdSeed } from '../plan/draw-crowd.js';
-import { isFleetSeed } from '../plan/draw-fleet.js';
-import { isFullStoreSeed } from '../plan/draw-full-store.js';
-import { drawPlan } from '../plan/draw-plan.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { drive } from '../../../../testing/virtual/event-loop.js';
-import { Faults } from '../world/faults.js';
-import { startLateWrites } from '../world/late-writes.js';
-import type { Plan } from '../plan/plan-types.js';
-import { hasRefusals } from '../plan/draw-refusals.js';
-import { Refusals } from '../world/refusals.js';
-import { QuietPhase } from '../world/quiet-phase.js';
-import type { RunOptions, SeedResult } from './seed-result.js';
-import { UserChanges } from '../world/user-changes.js';
-import { describeError, World, type WorldOptions } from '../world/world.js';
-import { makeRecipeWorkload } from '../recipes/recipe-workload.js';
-import { makeWorkload } from '../workload/workload.js';
-import type { MakeWorkload, Workload } from '../world/workload-deps.js';
+import { loadParser } from '../../../../client/recipes/cron/rule-parser.ts';
+import { FailoverDrill } from '../failover/drill.ts';
+import { CrowdDrill } from '../crowd/drill.ts';
+import { FleetDrill } from '../fleet/drill.ts';
+import { LockDrill } from '../locks/drill.ts';
+import { OutageDrill } from '../outages/drill.ts';
+import { OverloadDrill } from '../overload/drill.ts';
+import { BackupDrill } from '../restore/backup-drill.ts';
+import { RestoreDrill } from '../restore/drill.ts';
+import { isBackupSeed, isRestoreSeed } from '../plan/draw-restore.ts';
+import { isOutageSeed } from '../plan/draw-outages.ts';
+import { isOverloadSeed } from '../plan/draw-overload.ts';
+import { isLockDrillSeed } from '../plan/draw-lock-drill.ts';
+import { hasExpiringLocks } from '../plan/draw-expiring-locks.ts';
+import { isFailoverSeed } from '../plan/draw-failover.ts';
+import { isCrowdSeed } from '../plan/draw-crowd.ts';
+import { isFleetSeed } from '../plan/draw-fleet.ts';
+import { isFullStoreSeed } from '../plan/draw-full-store.ts';
+import { drawPlan } from '../plan/draw-plan.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { drive } from '../../../../testing/virtual/event-loop.ts';
+import { Faults } from '../world/faults.ts';
+import { startLateWrites } from '../world/late-writes.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { hasRefusals } from '../plan/draw-refusals.ts';
+import { Refusals } from '../world/refusals.ts';
+import { QuietPhase } from '../world/quiet-phase.ts';
+import type { RunOptions, SeedResult } from './seed-result.ts';
+import { UserChanges } from '../world/user-changes.ts';
+import { describeError, World, type WorldOptions } from '../world/world.ts';
+import { makeRecipeWorkload } from '../recipes/recipe-workload.ts';
+import { makeWorkload } from '../workload/workload.ts';
+import type { MakeWorkload, Workload } from '../world/workload-deps.ts';
 
 export interface SimulationOptions extends WorldOptions {
   /** Replaces the standard workload, for tests of the simulator itself. */

@@ -1,5 +1,5 @@
 /** The result of one run. It is plain data, because workers send it to the parent as JSON. */
-import type { FaultKind, Plan } from '../plan/plan-types.js';
+import type { FaultKind, Plan } from '../plan/plan-types.ts';
 
 export interface Violation {
   /** The name of the check that failed. */

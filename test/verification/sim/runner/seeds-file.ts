@@ -5,7 +5,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { SEED_MAX } from './main-options.js';
+import { SEED_MAX } from './main-options.ts';
 
 export const SEEDS_FILE = fileURLToPath(new URL('../seeds.txt', import.meta.url));
 

@@ -1,10 +1,10 @@
 /** The parent's handle on one worker process. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { bundle, type SourceEdits } from './bundle.js';
-import { failedRun } from './failed-run.js';
-import type { Plan } from '../plan/plan-types.js';
-import { cpuTimeMs } from './cpu-time.js';
-import type { SeedResult } from './seed-result.js';
+import { bundle, type SourceEdits } from './bundle.ts';
+import { failedRun } from './failed-run.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { cpuTimeMs } from './cpu-time.ts';
+import type { SeedResult } from './seed-result.ts';
 
 export interface WorkerProgram {
   /** The bundle of a module that calls `serveRuns`. */

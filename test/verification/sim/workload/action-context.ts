@@ -1,13 +1,13 @@
 /** The context in which the actions of a key-value client run. */
-import type { Random } from '../../../../server/lib/random.js';
-import type { AppendRecord } from '../../checkers/append-op.js';
-import type { Call, Operation, Outcome } from '../../checkers/operation.js';
-import type { Keys } from './keys.js';
-import type { Mix } from './mix.js';
-import type { RevisionGaps } from './revision-gaps.js';
-import type { Sightings } from './sightings.js';
-import type { Tally } from './tally.js';
-import type { Values } from './values.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { AppendRecord } from '../../checkers/append-op.ts';
+import type { Call, Operation, Outcome } from '../../checkers/operation.ts';
+import type { Keys } from './keys.ts';
+import type { Mix } from './mix.ts';
+import type { RevisionGaps } from './revision-gaps.ts';
+import type { Sightings } from './sightings.ts';
+import type { Tally } from './tally.ts';
+import type { Values } from './values.ts';
 
 /** The state that all clients of a run share. */
 export interface Board {

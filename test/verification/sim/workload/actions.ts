@@ -1,12 +1,12 @@
 /** The actions of a key-value client. */
-import { transfer } from './bank-action.js';
-import { compact } from './compact-action.js';
-import { append } from './list-action.js';
-import type { ActionName } from './mix.js';
-import { deleteKey, deleteRange, get, put, range, swapByRevision, swapByValue } from './register-actions.js';
-import { sweep } from './sweep-action.js';
-import type { Action } from './action-context.js';
-import { readOnlyTxn, txn } from './txn-actions.js';
+import { transfer } from './bank-action.ts';
+import { compact } from './compact-action.ts';
+import { append } from './list-action.ts';
+import type { ActionName } from './mix.ts';
+import { deleteKey, deleteRange, get, put, range, swapByRevision, swapByValue } from './register-actions.ts';
+import { sweep } from './sweep-action.ts';
+import type { Action } from './action-context.ts';
+import { readOnlyTxn, txn } from './txn-actions.ts';
 
 export const actions: Readonly<Record<ActionName, Action>> = {
   put,

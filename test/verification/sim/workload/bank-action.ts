@@ -1,8 +1,8 @@
 /** The bank workload's action: transfers money between two accounts, if neither has changed since they were read. */
-import type { Compare, KeyValue, Operation, Put, Txn } from '../../checkers/operation.js';
-import { balanceOf, OPENING_BALANCE } from './bank.js';
-import { between, pickSome } from './draw.js';
-import { fresh, type Action, succeeded, type ActionContext } from './action-context.js';
+import type { Compare, KeyValue, Operation, Put, Txn } from '../../checkers/operation.ts';
+import { balanceOf, OPENING_BALANCE } from './bank.ts';
+import { between, pickSome } from './draw.ts';
+import { fresh, type Action, succeeded, type ActionContext } from './action-context.ts';
 
 export const transfer: Action = async (context) => {
   const { random, keys, tally } = context;

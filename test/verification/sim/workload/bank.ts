@@ -1,7 +1,7 @@
 /** The invariant of the bank workload: every read of all accounts shows the same total balance. */
-import type { Operation, RangeAnswer } from '../../checkers/operation.js';
-import type { Findings } from './findings.js';
-import { payloadOf } from './values.js';
+import type { Operation, RangeAnswer } from '../../checkers/operation.ts';
+import type { Findings } from './findings.ts';
+import { payloadOf } from './values.ts';
 
 export const OPENING_BALANCE = 100;
 

@@ -2,17 +2,17 @@
  * Sends the key-value calls of all simulated clients and records them in the history. A call that times out at the
  * client is recorded as indeterminate, and a later response does not change that record.
  */
-import type { Caller as UserId } from '../../../../server/state/model/caller.js';
-import type { Call, Operation, Outcome } from '../../checkers/operation.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import { describeCall, describeOutcome } from './describe-call.js';
-import type { Findings } from './findings.js';
-import { isRightsRefusal } from '../checks/rights.js';
-import { type Known, HeaderChecker } from './header-checker.js';
-import { isRead, rejectionOf } from './outcome-codes.js';
-import { askedOf, isStale, type Received, send, WrongShape } from './request.js';
-import type { Sightings } from './sightings.js';
-import type { Tally } from './tally.js';
+import type { Caller as UserId } from '../../../../server/state/model/caller.ts';
+import type { Call, Operation, Outcome } from '../../checkers/operation.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import { describeCall, describeOutcome } from './describe-call.ts';
+import type { Findings } from './findings.ts';
+import { isRightsRefusal } from '../checks/rights.ts';
+import { type Known, HeaderChecker } from './header-checker.ts';
+import { isRead, rejectionOf } from './outcome-codes.ts';
+import { askedOf, isStale, type Received, send, WrongShape } from './request.ts';
+import type { Sightings } from './sightings.ts';
+import type { Tally } from './tally.ts';
 
 export interface CallRequest {
   readonly client: number;

@@ -1,15 +1,15 @@
 /** A simulated key-value client. It runs random actions, with think time between them, until it is stopped. */
-import type { Random } from '../../../../server/lib/random.js';
-import { type Caller as UserId, NOBODY } from '../../../../server/state/model/caller.js';
-import type { Call, Operation } from '../../checkers/operation.js';
-import { isRightsRefusal } from '../checks/rights.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Caller } from './caller.js';
-import { between, chance, pick, pickWeighted } from './draw.js';
-import { ENDLESS_MS } from './mix.js';
-import { isWorthAnotherTry } from './outcome-codes.js';
-import { actions } from './actions.js';
-import type { Board, ActionContext } from './action-context.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { type Caller as UserId, NOBODY } from '../../../../server/state/model/caller.ts';
+import type { Call, Operation } from '../../checkers/operation.ts';
+import { isRightsRefusal } from '../checks/rights.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Caller } from './caller.ts';
+import { between, chance, pick, pickWeighted } from './draw.ts';
+import { ENDLESS_MS } from './mix.ts';
+import { isWorthAnotherTry } from './outcome-codes.ts';
+import { actions } from './actions.ts';
+import type { Board, ActionContext } from './action-context.ts';
 
 const TRIES_MAX = 4;
 const RETRY_PAUSE_MS = 300;

@@ -1,7 +1,7 @@
 /** The compaction action. It first reads the revisions with no known writer, which the compaction would erase. */
-import { between, chance, pick } from './draw.js';
-import { ALL_KEYS } from './keys.js';
-import type { Action, ActionContext } from './action-context.js';
+import { between, chance, pick } from './draw.ts';
+import { ALL_KEYS } from './keys.ts';
+import type { Action, ActionContext } from './action-context.ts';
 
 /** The most gaps that one action reads, so that the client is not blocked for long. The next action continues. */
 const GAPS_MAX = 15;

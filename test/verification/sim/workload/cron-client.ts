@@ -1,12 +1,12 @@
 /** Runs a sequence of simulated cron processes: when one ends, the next one starts, until the run is over. */
-import type { Logger } from '../../../../client/lib/logger.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { longTail } from '../../../../testing/virtual/draws.js';
-import { WALL_START } from '../../../../testing/virtual/process.js';
-import { CRON_NAMESPACE } from '../checks/cron.js';
-import { connectSdk } from './sdk-connect.js';
-import { CronProcess, type CronArgs } from './cron-process.js';
-import { chance, pick } from './draw.js';
+import type { Logger } from '../../../../client/lib/logger.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { longTail } from '../../../../testing/virtual/draws.ts';
+import { WALL_START } from '../../../../testing/virtual/process.ts';
+import { CRON_NAMESPACE } from '../checks/cron.ts';
+import { connectSdk } from './sdk-connect.ts';
+import { CronProcess, type CronArgs } from './cron-process.ts';
+import { chance, pick } from './draw.ts';
 
 const PAUSE_MS = 200;
 /** Within this time after a slot is due, a process is claiming the slot, taking its lock or starting its job. */

@@ -1,17 +1,17 @@
 /** Runs the cron processes of a simulation and checks their results. */
-import { type Random, seededRandom } from '../../../../server/lib/random.js';
-import type { FinalHistory } from '../../checkers/final-history.js';
-import type { Operation } from '../../checkers/operation.js';
-import { longTail, streamOf } from '../../../../testing/virtual/draws.js';
-import { WALL_START } from '../../../../testing/virtual/process.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { WorkloadDeps } from '../world/workload-deps.js';
-import { CronClient } from './cron-client.js';
-import { drawCronMix } from './cron-mix.js';
-import { CronRecorder } from './cron-recorder.js';
-import { chance, pick } from './draw.js';
-import type { Findings } from './findings.js';
-import type { Tally } from './tally.js';
+import { type Random, seededRandom } from '../../../../server/lib/random.ts';
+import type { FinalHistory } from '../../checkers/final-history.ts';
+import type { Operation } from '../../checkers/operation.ts';
+import { longTail, streamOf } from '../../../../testing/virtual/draws.ts';
+import { WALL_START } from '../../../../testing/virtual/process.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { WorkloadDeps } from '../world/workload-deps.ts';
+import { CronClient } from './cron-client.ts';
+import { drawCronMix } from './cron-mix.ts';
+import { CronRecorder } from './cron-recorder.ts';
+import { chance, pick } from './draw.ts';
+import type { Findings } from './findings.ts';
+import type { Tally } from './tally.ts';
 
 /** One synthetic key that replaces all cron keys in the key-value history, because their values are not unique. */
 const ONE_KEY = '\0cron';

@@ -1,7 +1,7 @@
 /** The random parameters of a run's cron schedules and cron processes. */
-import type { CronOptions } from '../../../../client/recipes/cron/spec.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { between, chance, pick } from './draw.js';
+import type { CronOptions } from '../../../../client/recipes/cron/spec.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { between, chance, pick } from './draw.ts';
 
 /** The settings of a schedule in one release of the simulated application. */
 export interface CronRelease {

@@ -1,14 +1,14 @@
 /** One simulated cron process, from its connection to its end. */
-import type { Client, CronRun, Schedule } from '../../../../client/index.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { longTail } from '../../../../testing/virtual/draws.js';
-import { WALL_START } from '../../../../testing/virtual/process.js';
-import type { HeldGrant, Holding, SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
-import type { CronMix, CronRelease } from './cron-mix.js';
-import type { CronRecorder } from './cron-recorder.js';
-import { chance } from './draw.js';
-import type { Findings } from './findings.js';
-import type { Tally } from './tally.js';
+import type { Client, CronRun, Schedule } from '../../../../client/index.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { longTail } from '../../../../testing/virtual/draws.ts';
+import { WALL_START } from '../../../../testing/virtual/process.ts';
+import type { HeldGrant, Holding, SdkProcess, WorkloadDeps } from '../world/workload-deps.ts';
+import type { CronMix, CronRelease } from './cron-mix.ts';
+import type { CronRecorder } from './cron-recorder.ts';
+import { chance } from './draw.ts';
+import type { Findings } from './findings.ts';
+import type { Tally } from './tally.ts';
 
 /** The dependencies that all cron processes of a run share. */
 export interface CronArgs {

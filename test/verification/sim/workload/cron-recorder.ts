@@ -1,13 +1,13 @@
 /** Records the cron processes and job starts of a run, and passes them to the cron checkers. */
-import { checkCronLiveness } from '../../checkers/cron-liveness.js';
-import { checkSchedule, type CronContext } from '../../checkers/cron-checker.js';
-import type { FaultFreePeriod, CronInstance, CronStart } from '../../checkers/cron-record.js';
-import { cronHistoryFrom } from '../../checkers/cron-history.js';
-import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.js';
-import { WALL_START } from '../../../../testing/virtual/process.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { CronRecords, HeldRecords, Holding } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
+import { checkCronLiveness } from '../../checkers/cron-liveness.ts';
+import { checkSchedule, type CronContext } from '../../checkers/cron-checker.ts';
+import type { FaultFreePeriod, CronInstance, CronStart } from '../../checkers/cron-record.ts';
+import { cronHistoryFrom } from '../../checkers/cron-history.ts';
+import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.ts';
+import { WALL_START } from '../../../../testing/virtual/process.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { CronRecords, HeldRecords, Holding } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
 
 /** How early a slot may be claimed, to allow for the skew between members' clocks. */
 const EARLY_MS = 50;

@@ -1,6 +1,6 @@
 /** Formats calls and outcomes for the trace of a run. */
-import type { Call, Compare, Outcome, RangeAnswer, TxnOp } from '../../checkers/operation.js';
-import { shortOf } from './values.js';
+import type { Call, Compare, Outcome, RangeAnswer, TxnOp } from '../../checkers/operation.ts';
+import { shortOf } from './values.ts';
 
 const KVS_SHOWN = 4;
 const VALUE_SHOWN = 24;

@@ -1,5 +1,5 @@
 /** Helpers for drawing from a seeded random stream. */
-import type { Random } from '../../../../server/lib/random.js';
+import type { Random } from '../../../../server/lib/random.ts';
 
 export function chance(random: Random, percent: number): boolean {
   return random.below(100) < percent;

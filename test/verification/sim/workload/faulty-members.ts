@@ -1,10 +1,10 @@
 /** Faulty members, each with one kind of bug that the checkers must detect. */
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { Member, TxnReply, TxnOpReply } from '../../../../server/member/member.js';
-import type { TxnCommand, TxnOp } from '../../../../server/state/model/command.js';
-import { get, put } from '../../../server/node/requests.js';
-import type { MemberWrapper } from './judged-run.js';
-import { ALL_KEYS } from './keys.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { Member, TxnReply, TxnOpReply } from '../../../../server/member/member.ts';
+import type { TxnCommand, TxnOp } from '../../../../server/state/model/command.ts';
+import { get, put } from '../../../server/node/requests.ts';
+import type { MemberWrapper } from './judged-run.ts';
+import { ALL_KEYS } from './keys.ts';
 
 /** Returns a member that delegates to `kv`, except for the methods in `changed`. */
 function wrap(kv: Member, changed: Partial<Member>): Member {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { faultyWatches as lies, judgedRun } from '../bundled.js';
-import type { WatchFault } from './faulty-watches.js';
+import { faultyWatches as lies, judgedRun } from '../bundled.ts';
+import type { WatchFault } from './faulty-watches.ts';
 
 /** These tests simulate whole clusters, which takes seconds on an idle machine and much longer on a busy one. */
 const slow = { timeout: 180_000 };

@@ -1,5 +1,5 @@
 /** Faulty watch streams, each with one kind of bug that the checkers must detect. */
-import type { WatchTarget, SimWatchResponse } from '../world/watch-deps.js';
+import type { WatchTarget, SimWatchResponse } from '../world/watch-deps.ts';
 
 /** Creates, for one stream, a function that maps each real response to the responses that the client receives. */
 export type WatchFault = () => (response: SimWatchResponse) => readonly SimWatchResponse[];

@@ -2,12 +2,12 @@
  * Reads one member's whole store at the end of a run: at the current revision, at a sample of earlier revisions, and
  * around every revision with no known writer.
  */
-import type { FinalHistory } from '../../checkers/final-history.js';
-import type { KeyValue } from '../../checkers/operation.js';
-import type { Target } from '../world/workload-deps.js';
-import { ALL_KEYS } from './keys.js';
-import { retryUntilServed, type RetryArgs } from './retry.js';
-import type { RevisionGaps } from './revision-gaps.js';
+import type { FinalHistory } from '../../checkers/final-history.ts';
+import type { KeyValue } from '../../checkers/operation.ts';
+import type { Target } from '../world/workload-deps.ts';
+import { ALL_KEYS } from './keys.ts';
+import { retryUntilServed, type RetryArgs } from './retry.ts';
+import type { RevisionGaps } from './revision-gaps.ts';
 
 const POINTS = 8;
 /** The reads repeat if the revision changes, because a request sent before the end can still commit afterward. */

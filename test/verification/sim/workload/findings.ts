@@ -1,5 +1,5 @@
 /** Collects the violations that the clients detect during a run, before the history is checked. */
-import type { Finding } from '../world/workload-deps.js';
+import type { Finding } from '../world/workload-deps.ts';
 
 /** Only the first violations are kept, because a broken member could otherwise exhaust memory. */
 const FINDINGS_MAX = 100;

@@ -1,9 +1,9 @@
 /** The actions of a grant client. */
-import type { AcquireRequest } from '../../../../server/state/model/grant-entry.js';
-import { DURATIONS_MS } from '../plan/draw-expiring-locks.js';
-import { between, chance, pick } from './draw.js';
-import type { GrantActionName } from './grant-mix.js';
-import type { GrantContext, Want } from './grant-context.js';
+import type { AcquireRequest } from '../../../../server/state/model/grant-entry.ts';
+import { DURATIONS_MS } from '../plan/draw-expiring-locks.ts';
+import { between, chance, pick } from './draw.ts';
+import type { GrantActionName } from './grant-mix.ts';
+import type { GrantContext, Want } from './grant-context.ts';
 
 type GrantAction = (context: GrantContext) => Promise<unknown>;
 

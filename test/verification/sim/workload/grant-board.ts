@@ -1,6 +1,6 @@
 /** Recent tokens and current waiters, shared among the grant clients to pick arguments for calls. It may be stale. */
-import type { Random } from '../../../../server/lib/random.js';
-import { pick } from './draw.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { pick } from './draw.ts';
 
 interface Known {
   readonly name: string;

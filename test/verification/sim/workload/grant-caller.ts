@@ -1,7 +1,7 @@
 /** Sends grant calls and records them in a history, like caller.ts. Calls of one client may overlap. */
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { RequestOptions } from '../../../../server/member/member.js';
-import type { PutCommand, TxnCommand } from '../../../../server/state/model/command.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { RequestOptions } from '../../../../server/member/member.ts';
+import type { PutCommand, TxnCommand } from '../../../../server/state/model/command.ts';
 import {
   describeGrantCall,
   describeGrantOutcome,
@@ -9,11 +9,11 @@ import {
   type GrantCall,
   type GrantOperation,
   type GrantOutcome,
-} from '../../checkers/grant-operation.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
-import { isGrantDoubt, isGrantRefusal } from './outcome-codes.js';
-import type { Tally } from './tally.js';
+} from '../../checkers/grant-operation.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
+import { isGrantDoubt, isGrantRefusal } from './outcome-codes.ts';
+import type { Tally } from './tally.ts';
 
 export interface GrantCallRequest {
   readonly client: number;

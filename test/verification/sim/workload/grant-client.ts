@@ -2,20 +2,20 @@
  * A simulated client that calls the members' grant API directly. It runs random actions under a lease that it renews in
  * the background. It retries with the same attempt ID on any member, and sometimes sends a request twice at once.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { AcquireRequest } from '../../../../server/state/model/grant-entry.js';
-import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import { between, chance, pick, pickWeighted } from './draw.js';
-import type { GrantBoard } from './grant-board.js';
-import type { GrantCaller } from './grant-caller.js';
-import type { GrantMix } from './grant-mix.js';
-import { grantActions } from './grant-actions.js';
-import type { GrantContext, Want } from './grant-context.js';
-import type { HeldLease, HeldLeases } from './held-leases.js';
-import type { LeaseContext } from './lease-context.js';
-import { grantLease } from './lease-upkeep.js';
-import type { Values } from './values.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { AcquireRequest } from '../../../../server/state/model/grant-entry.ts';
+import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import { between, chance, pick, pickWeighted } from './draw.ts';
+import type { GrantBoard } from './grant-board.ts';
+import type { GrantCaller } from './grant-caller.ts';
+import type { GrantMix } from './grant-mix.ts';
+import { grantActions } from './grant-actions.ts';
+import type { GrantContext, Want } from './grant-context.ts';
+import type { HeldLease, HeldLeases } from './held-leases.ts';
+import type { LeaseContext } from './lease-context.ts';
+import { grantLease } from './lease-upkeep.ts';
+import type { Values } from './values.ts';
 
 const NO_MEMBER_PAUSE_MS = 200;
 const TRIES_MAX = 6;

@@ -1,26 +1,26 @@
 /** Runs the grant clients of a simulation and checks their history. */
-import { seededRandom } from '../../../../server/lib/random.js';
-import { checkGrants } from '../../checkers/grant-checker.js';
-import type { GrantOperation } from '../../checkers/grant-operation.js';
-import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { Finding, GuardedWrite, WorkloadDeps } from '../world/workload-deps.js';
-import type { Caller } from './caller.js';
-import { chance, pick } from './draw.js';
-import type { Findings } from './findings.js';
-import { GrantBoard } from './grant-board.js';
-import { GrantCaller } from './grant-caller.js';
-import { GrantClient } from './grant-client.js';
-import { drawGrantMix } from './grant-mix.js';
-import { lockNames } from './grant-actions.js';
-import { HeldLeases } from './held-leases.js';
-import type { LeaseCaller } from './lease-caller.js';
-import { LeaseClient } from './lease-client.js';
-import { drawLeaseMix } from './lease-mix.js';
-import type { Tally } from './tally.js';
-import type { Board } from './action-context.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { checkGrants } from '../../checkers/grant-checker.ts';
+import type { GrantOperation } from '../../checkers/grant-operation.ts';
+import type { Operation } from '../../checkers/operation.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { hasExpiringLocks } from '../plan/draw-expiring-locks.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { Finding, GuardedWrite, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Caller } from './caller.ts';
+import { chance, pick } from './draw.ts';
+import type { Findings } from './findings.ts';
+import { GrantBoard } from './grant-board.ts';
+import { GrantCaller } from './grant-caller.ts';
+import { GrantClient } from './grant-client.ts';
+import { drawGrantMix } from './grant-mix.ts';
+import { lockNames } from './grant-actions.ts';
+import { HeldLeases } from './held-leases.ts';
+import type { LeaseCaller } from './lease-caller.ts';
+import { LeaseClient } from './lease-client.ts';
+import { drawLeaseMix } from './lease-mix.ts';
+import type { Tally } from './tally.ts';
+import type { Board } from './action-context.ts';
 
 export interface GrantClientsArgs {
   readonly plan: Plan;

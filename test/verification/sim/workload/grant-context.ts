@@ -1,10 +1,10 @@
 /** The context in which the actions of a grant client run. */
-import type { Random } from '../../../../server/lib/random.js';
-import type { AcquireRequest } from '../../../../server/state/model/grant-entry.js';
-import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.js';
-import type { GrantBoard } from './grant-board.js';
-import type { GrantMix } from './grant-mix.js';
-import type { Values } from './values.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { AcquireRequest } from '../../../../server/state/model/grant-entry.ts';
+import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.ts';
+import type { GrantBoard } from './grant-board.ts';
+import type { GrantMix } from './grant-mix.ts';
+import type { Values } from './values.ts';
 
 /** The part of an acquire request that an action chooses. The other fields are random. */
 export type Want = Pick<AcquireRequest, 'names' | 'mode' | 'weight' | 'capacity' | 'durationMs'>;

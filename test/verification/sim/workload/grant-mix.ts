@@ -1,6 +1,6 @@
 /** The random parameters of a run's grant clients: the number of names, hold times and action weights. */
-import type { Random } from '../../../../server/lib/random.js';
-import { between, chance, pick, pickSome, type Weighted } from './draw.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { between, chance, pick, pickSome, type Weighted } from './draw.ts';
 
 export const GRANT_ACTION_NAMES = ['lock', 'tryLock', 'share', 'permits', 'several', 'force', 'describe'] as const;
 

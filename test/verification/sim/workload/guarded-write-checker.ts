@@ -2,10 +2,10 @@
  * Checks the SDK's outcomes of guarded transactions against the log. A success was applied at the reported revision, a
  * FENCED transaction is in the log without effect, and a locally rejected one is not in the log.
  */
-import type { QuorateError } from '../../../../client/core/quorate-error.js';
-import type { Operation } from '../../checkers/operation.js';
-import type { GuardedTxn, HeldRecords } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
+import type { QuorateError } from '../../../../client/core/quorate-error.ts';
+import type { Operation } from '../../checkers/operation.ts';
+import type { GuardedTxn, HeldRecords } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
 
 type GuardedOutcome =
   | { readonly kind: 'ok'; readonly endMs: number; readonly revision: number }

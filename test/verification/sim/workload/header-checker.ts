@@ -2,8 +2,8 @@
  * Checks the response headers of each member incarnation: the cluster and member IDs are right, and neither term nor
  * revision decreases. Responses can overtake each other, so each is compared with the values seen before its request.
  */
-import type { Header, Member } from '../../../../server/member/member.js';
-import type { Target } from '../world/workload-deps.js';
+import type { Header, Member } from '../../../../server/member/member.ts';
+import type { Target } from '../world/workload-deps.ts';
 
 export interface Known {
   readonly raftTerm: number;

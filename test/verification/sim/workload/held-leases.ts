@@ -1,6 +1,6 @@
 /** The leases that a run's clients believe they hold, and the keys that they attached. It may be stale. */
-import type { Random } from '../../../../server/lib/random.js';
-import { chance, pick } from './draw.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { chance, pick } from './draw.ts';
 
 export interface HeldLease {
   readonly id: string;

@@ -2,13 +2,13 @@
  * Runs a small simulated cluster and returns the workload's violations. A test can wrap the members in faulty
  * implementations, to prove that the checkers detect the faults.
  */
-import { runs } from '../../../harness/seed.js';
-import { runPlan } from '../runner/run-seed.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { Member } from '../../../../server/member/member.js';
-import type { Finding, MakeWorkload, Target } from '../world/workload-deps.js';
-import { faultyWatches, type WatchFault } from './faulty-watches.js';
-import { makeWorkload } from './workload.js';
+import { runs } from '../../../harness/seed.ts';
+import { runPlan } from '../runner/run-seed.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { Member } from '../../../../server/member/member.ts';
+import type { Finding, MakeWorkload, Target } from '../world/workload-deps.ts';
+import { faultyWatches, type WatchFault } from './faulty-watches.ts';
+import { makeWorkload } from './workload.ts';
 
 /** Wraps a member's key-value API, so that clients call the wrapper instead. */
 export type MemberWrapper = (kv: Member, id: bigint) => Member;

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../../server/lib/random.js';
-import type { Plan } from '../plan/plan-types.js';
-import { Keys } from './keys.js';
-import { drawMix, REGISTER_CLIENTS_MAX } from './mix.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { Keys } from './keys.ts';
+import { drawMix, REGISTER_CLIENTS_MAX } from './mix.ts';
 
 const random = seededRandom(1);
 

@@ -3,11 +3,11 @@
  * cover, `l` for lists, `b` for bank accounts and `s` for keys that are deleted together. Each key is replaced by a new
  * one after a number of calls. That keeps the linearizability search small, and exercises key creation.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { Call } from '../../checkers/operation.js';
-import { putsOf } from '../../checkers/operation-facts.js';
-import { chance, pickSome } from './draw.js';
-import { type Mix, REGISTER_CLIENTS_MAX } from './mix.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { Call } from '../../checkers/operation.ts';
+import { putsOf } from '../../checkers/operation-facts.ts';
+import { chance, pickSome } from './draw.ts';
+import { type Mix, REGISTER_CLIENTS_MAX } from './mix.ts';
 
 interface Slot {
   readonly name: string;

@@ -1,9 +1,9 @@
 /** The actions of a lease client. */
-import type { Put } from '../../checkers/operation.js';
-import { chance } from './draw.js';
-import { grantLease } from './lease-upkeep.js';
-import type { LeaseActionName } from './lease-mix.js';
-import type { LeaseContext } from './lease-context.js';
+import type { Put } from '../../checkers/operation.ts';
+import { chance } from './draw.ts';
+import { grantLease } from './lease-upkeep.ts';
+import type { LeaseActionName } from './lease-mix.ts';
+import type { LeaseContext } from './lease-context.ts';
 
 type LeaseAction = (context: LeaseContext) => Promise<unknown>;
 

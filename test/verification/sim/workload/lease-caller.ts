@@ -2,8 +2,8 @@
  * Sends lease calls and records them in a history, like caller.ts. A call that times out at the client is
  * indeterminate. Calls of one client may overlap, because keepalives run in the background.
  */
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { Header, RequestOptions } from '../../../../server/member/member.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { Header, RequestOptions } from '../../../../server/member/member.ts';
 import {
   describeLeaseCall,
   describeLeaseOutcome,
@@ -11,12 +11,12 @@ import {
   type LeaseCall,
   type LeaseOperation,
   type LeaseOutcome,
-} from '../../checkers/lease-operation.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
-import { HeaderChecker } from './header-checker.js';
-import { isLeaseRefusal } from './outcome-codes.js';
-import type { Tally } from './tally.js';
+} from '../../checkers/lease-operation.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
+import { HeaderChecker } from './header-checker.ts';
+import { isLeaseRefusal } from './outcome-codes.ts';
+import type { Tally } from './tally.ts';
 
 export interface LeaseCallRequest {
   readonly client: number;

@@ -2,18 +2,18 @@
  * A simulated lease client that runs random actions with think time between them. It renews its leases in the
  * background (lease-upkeep.ts), so its lease calls overlap, but its key-value calls do not.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.js';
-import type { Call, Operation } from '../../checkers/operation.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Caller } from './caller.js';
-import { between, chance, pick, pickWeighted } from './draw.js';
-import type { HeldLeases } from './held-leases.js';
-import type { LeaseCaller } from './lease-caller.js';
-import type { LeaseMix } from './lease-mix.js';
-import { leaseActions } from './lease-actions.js';
-import type { LeaseBoard, LeaseContext } from './lease-context.js';
-import type { Board } from './action-context.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.ts';
+import type { Call, Operation } from '../../checkers/operation.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Caller } from './caller.ts';
+import { between, chance, pick, pickWeighted } from './draw.ts';
+import type { HeldLeases } from './held-leases.ts';
+import type { LeaseCaller } from './lease-caller.ts';
+import type { LeaseMix } from './lease-mix.ts';
+import { leaseActions } from './lease-actions.ts';
+import type { LeaseBoard, LeaseContext } from './lease-context.ts';
+import type { Board } from './action-context.ts';
 
 const NO_MEMBER_PAUSE_MS = 200;
 

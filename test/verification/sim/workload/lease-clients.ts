@@ -1,18 +1,18 @@
 /** Runs the lease clients of a simulation and checks their history. */
-import { seededRandom } from '../../../../server/lib/random.js';
-import { checkLeases } from '../../checkers/lease-checker.js';
-import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { Finding, WorkloadDeps } from '../world/workload-deps.js';
-import type { Caller } from './caller.js';
-import type { Findings } from './findings.js';
-import { HeldLeases } from './held-leases.js';
-import { LeaseCaller } from './lease-caller.js';
-import { LeaseClient } from './lease-client.js';
-import { drawLeaseMix } from './lease-mix.js';
-import type { Tally } from './tally.js';
-import type { Board } from './action-context.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { checkLeases } from '../../checkers/lease-checker.ts';
+import type { Operation } from '../../checkers/operation.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { Finding, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Caller } from './caller.ts';
+import type { Findings } from './findings.ts';
+import { HeldLeases } from './held-leases.ts';
+import { LeaseCaller } from './lease-caller.ts';
+import { LeaseClient } from './lease-client.ts';
+import { drawLeaseMix } from './lease-mix.ts';
+import type { Tally } from './tally.ts';
+import type { Board } from './action-context.ts';
 
 /** The rate of the slowest simulated clock, relative to real time. */
 const RATE_MIN = 0.9;

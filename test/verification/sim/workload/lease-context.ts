@@ -1,10 +1,10 @@
 /** The context in which the actions and renewal tasks of a lease client run. */
-import type { Random } from '../../../../server/lib/random.js';
-import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.js';
-import type { Call, Operation } from '../../checkers/operation.js';
-import type { HeldLeases } from './held-leases.js';
-import type { LeaseMix } from './lease-mix.js';
-import type { Board } from './action-context.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.ts';
+import type { Call, Operation } from '../../checkers/operation.ts';
+import type { HeldLeases } from './held-leases.ts';
+import type { LeaseMix } from './lease-mix.ts';
+import type { Board } from './action-context.ts';
 
 /** The state that all lease clients of a run share. */
 export interface LeaseBoard {

@@ -1,6 +1,6 @@
 /** The random parameters of a run's lease clients: TTLs, renewal patterns and action weights. */
-import type { Random } from '../../../../server/lib/random.js';
-import { between, chance, pick, pickSome, type Weighted } from './draw.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { between, chance, pick, pickSome, type Weighted } from './draw.ts';
 
 export const LEASE_ACTION_NAMES = ['grant', 'attach', 'move', 'renew', 'timeToLive', 'leases', 'revoke'] as const;
 

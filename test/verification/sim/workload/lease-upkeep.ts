@@ -1,9 +1,9 @@
 /** Grants leases and renews each by a random pattern, until the lease is lost or its client abandons it. */
-import type { LeaseOperation } from '../../checkers/lease-operation.js';
-import { between, chance, pick } from './draw.js';
-import type { HeldLease } from './held-leases.js';
-import type { Upkeep } from './lease-mix.js';
-import type { LeaseContext } from './lease-context.js';
+import type { LeaseOperation } from '../../checkers/lease-operation.ts';
+import { between, chance, pick } from './draw.ts';
+import type { HeldLease } from './held-leases.ts';
+import type { Upkeep } from './lease-mix.ts';
+import type { LeaseContext } from './lease-context.ts';
 
 const RETRY_PAUSE_MS = 100;
 /** For each pattern, the range of the renewal interval as a percentage of the TTL. */

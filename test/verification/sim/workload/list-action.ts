@@ -2,11 +2,11 @@
  * The list-append action: reads two or three lists at one revision, then appends to some of them if none has changed.
  * The comparisons make all the reads part of the writing transaction.
  */
-import { type AppendOp, decodeList } from '../../checkers/append-op.js';
-import { appendTxn, type SeenList } from '../../checkers/append-txn.js';
-import type { Operation, Txn } from '../../checkers/operation.js';
-import { chance } from './draw.js';
-import { type Action, succeeded, type ActionContext, txnResults } from './action-context.js';
+import { type AppendOp, decodeList } from '../../checkers/append-op.ts';
+import { appendTxn, type SeenList } from '../../checkers/append-txn.ts';
+import type { Operation, Txn } from '../../checkers/operation.ts';
+import { chance } from './draw.ts';
+import { type Action, succeeded, type ActionContext, txnResults } from './action-context.ts';
 
 export const append: Action = async (context) => {
   const { client, random, keys, tally, appends } = context;

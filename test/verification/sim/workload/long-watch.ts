@@ -2,11 +2,11 @@
  * A watch as its client sees it, resumed across streams and members. The part on each stream (a stretch) is recorded
  * and checked separately, and so is their concatenation.
  */
-import type { WatchSpec } from '../../../../server/member/member.js';
-import type { Event } from '../../../../server/state/model/result.js';
-import type { WatchHistory, WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
-import { wantsEvent } from '../../checkers/watch-checker.js';
-import { UNKNOWN_SUB, type SimWatchResponse } from '../world/watch-deps.js';
+import type { WatchSpec } from '../../../../server/member/member.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
+import type { WatchHistory, WatchRecord, RecordedResponse } from '../../checkers/watch-record.ts';
+import { wantsEvent } from '../../checkers/watch-checker.ts';
+import { UNKNOWN_SUB, type SimWatchResponse } from '../world/watch-deps.ts';
 
 interface Stretch {
   readonly name: string;

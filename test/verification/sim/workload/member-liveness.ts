@@ -2,10 +2,10 @@
  * The liveness check for one member of a healed cluster: writes a new value through it and reads the key through every
  * other member. Failed calls are retried until they succeed.
  */
-import type { Call } from '../../checkers/operation.js';
-import type { Target } from '../world/workload-deps.js';
-import { retryUntilServed, type RetryArgs } from './retry.js';
-import type { Values } from './values.js';
+import type { Call } from '../../checkers/operation.ts';
+import type { Target } from '../world/workload-deps.ts';
+import { retryUntilServed, type RetryArgs } from './retry.ts';
+import type { Values } from './values.ts';
 
 export interface LivenessArgs extends RetryArgs {
   readonly values: Values;

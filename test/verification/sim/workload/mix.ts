@@ -1,8 +1,8 @@
 /** The random parameters of a run's key-value clients: action weights, request rate, key counts and timeouts. */
-import type { Random } from '../../../../server/lib/random.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from '../plan/plan-types.js';
-import { between, chance, pick, pickSome, type Weighted } from './draw.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { between, chance, pick, pickSome, type Weighted } from './draw.ts';
 
 export const ACTION_NAMES = [
   'put',

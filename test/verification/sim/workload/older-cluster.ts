@@ -1,6 +1,6 @@
 /** Adapts the history of a cluster that continues the revisions of a previous one: it starts with a full compaction. */
-import type { Answer, Operation } from '../../checkers/operation.js';
-import { logClient } from '../../checkers/lease-ends.js';
+import type { Answer, Operation } from '../../checkers/operation.ts';
+import { logClient } from '../../checkers/lease-ends.ts';
 
 export function afterOlderCluster(history: readonly Operation[], firstRevision: number): readonly Operation[] {
   if (firstRevision === 1) return history;

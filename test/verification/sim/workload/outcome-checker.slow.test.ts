@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { SessionRecords } from '../world/workload-deps.js';
-import { Findings } from './findings.js';
-import { Tally } from './tally.js';
-import { OutcomeChecker } from './outcome-checker.js';
+import type { SessionRecords } from '../world/workload-deps.ts';
+import { Findings } from './findings.ts';
+import { Tally } from './tally.ts';
+import { OutcomeChecker } from './outcome-checker.ts';
 
 /** Builds fake log records from the number of times that each value was written to `h.0`. */
 function recordsOf(effects: Readonly<Record<string, number>>): SessionRecords {

@@ -2,13 +2,13 @@
  * Checks the outcome that the SDK reported for each write against the log. `applied` must have taken effect exactly
  * once, `notApplied` never, and `unknown` at most once.
  */
-import type { Outcome as SdkOutcome } from '../../../../client/core/outcome.js';
-import type { Call } from '../../checkers/operation.js';
-import type { SessionRecords } from '../world/workload-deps.js';
-import { markOf } from '../checks/write-marks.js';
-import { describeCall } from './describe-call.js';
-import type { Findings } from './findings.js';
-import type { Tally } from './tally.js';
+import type { Outcome as SdkOutcome } from '../../../../client/core/outcome.ts';
+import type { Call } from '../../checkers/operation.ts';
+import type { SessionRecords } from '../world/workload-deps.ts';
+import { markOf } from '../checks/write-marks.ts';
+import { describeCall } from './describe-call.ts';
+import type { Findings } from './findings.ts';
+import type { Tally } from './tally.ts';
 
 interface ReportedWrite {
   readonly who: string;

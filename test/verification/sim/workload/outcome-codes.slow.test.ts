@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { Call } from '../../checkers/operation.js';
-import { isLeaseRefusal, rejectionOf } from './outcome-codes.js';
+import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { Call } from '../../checkers/operation.ts';
+import { isLeaseRefusal, rejectionOf } from './outcome-codes.ts';
 
 const put: Call = { kind: 'put', key: 'a', value: '1' };
 const get: Call = { kind: 'range', key: 'a', revision: 0, limit: 0, read: 'linearizable' };

@@ -1,10 +1,10 @@
 /** Classifies error codes as definite failures or indeterminate outcomes, as server/lib/quorate-error.ts specifies. */
-import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
-import { putsOf } from '../../checkers/operation-facts.js';
-import type { GrantCall } from '../../checkers/grant-operation.js';
-import type { LeaseCall } from '../../checkers/lease-operation.js';
-import type { Call, Outcome } from '../../checkers/operation.js';
-import { isRightsRefusal } from '../checks/rights.js';
+import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { putsOf } from '../../checkers/operation-facts.ts';
+import type { GrantCall } from '../../checkers/grant-operation.ts';
+import type { LeaseCall } from '../../checkers/lease-operation.ts';
+import type { Call, Outcome } from '../../checkers/operation.ts';
+import { isRightsRefusal } from '../checks/rights.ts';
 
 /** Errors that mean the member did not accept a write, so the client may retry it elsewhere. */
 const REFUSED_WRITE: ReadonlySet<ErrorCode> = new Set([

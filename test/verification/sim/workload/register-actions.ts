@@ -1,8 +1,8 @@
 /** The actions that read and write single keys and ranges. */
-import type { Call, Compare, Range } from '../../checkers/operation.js';
-import { between, chance, pick } from './draw.js';
-import { MANY_KEYS, type Span } from './keys.js';
-import { fresh, type Action, type ActionContext } from './action-context.js';
+import type { Call, Compare, Range } from '../../checkers/operation.ts';
+import { between, chance, pick } from './draw.ts';
+import { MANY_KEYS, type Span } from './keys.ts';
+import { fresh, type Action, type ActionContext } from './action-context.ts';
 
 export const put: Action = (context) => {
   const key = context.keys.any(context.client, context.random);

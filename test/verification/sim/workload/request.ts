@@ -5,9 +5,9 @@ import type {
   RangeReply as MemberRangeAnswer,
   RequestOptions,
   TxnOpReply,
-} from '../../../../server/member/member.js';
-import type * as commands from '../../../../server/state/model/command.js';
-import type { KeyValue as MemberKeyValue, RangeResult } from '../../../../server/state/model/result.js';
+} from '../../../../server/member/member.ts';
+import type * as commands from '../../../../server/state/model/command.ts';
+import type { KeyValue as MemberKeyValue, RangeResult } from '../../../../server/state/model/result.ts';
 import type {
   Answer,
   Call,
@@ -18,9 +18,9 @@ import type {
   Range,
   RangeAnswer,
   TxnOp,
-} from '../../checkers/operation.js';
-import type { CheckedRequest } from '../checks/rights.js';
-import { compact, del, get, put, txn } from '../../../server/node/requests.js';
+} from '../../checkers/operation.ts';
+import type { CheckedRequest } from '../checks/rights.ts';
+import { compact, del, get, put, txn } from '../../../server/node/requests.ts';
 
 export interface Received {
   readonly header: Header;

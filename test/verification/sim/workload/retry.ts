@@ -1,7 +1,7 @@
 /** Retries a call on one member until it succeeds. Used after the faults have ended, when every member must respond. */
-import type { Call, Operation } from '../../checkers/operation.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Caller } from './caller.js';
+import type { Call, Operation } from '../../checkers/operation.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Caller } from './caller.ts';
 
 const TIMEOUT_MS = 2000;
 const RETRY_PAUSE_MS = 50;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Answer, Operation } from '../../checkers/operation.js';
-import { RevisionGaps } from './revision-gaps.js';
+import type { Answer, Operation } from '../../checkers/operation.ts';
+import { RevisionGaps } from './revision-gaps.ts';
 
 function answered(revision: number, answer: Answer): Operation {
   const call = { kind: 'compact', revision: 1 } as const;

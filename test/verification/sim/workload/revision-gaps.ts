@@ -2,7 +2,7 @@
  * Tracks gaps: revisions with no known writer, created by indeterminate or pending calls. Reading the store before and
  * after a gap identifies its writer, but only until the gap is compacted.
  */
-import type { KeyValue, Operation, Outcome } from '../../checkers/operation.js';
+import type { KeyValue, Operation, Outcome } from '../../checkers/operation.ts';
 
 export class RevisionGaps {
   /** The revisions of acknowledged writes, and the mod revisions that reads returned. */

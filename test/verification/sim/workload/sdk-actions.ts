@@ -1,12 +1,12 @@
 /** The actions of an SDK key-value client. */
-import type { Call, Operation } from '../../checkers/operation.js';
-import { markedEnd } from '../checks/write-marks.js';
-import { transfer } from './bank-action.js';
-import { chance, pick } from './draw.js';
-import { append } from './list-action.js';
-import type { SdkConsistency } from './sdk-caller.js';
-import type { SdkActionName } from './sdk-mix.js';
-import { fresh, type ActionContext } from './action-context.js';
+import type { Call, Operation } from '../../checkers/operation.ts';
+import { markedEnd } from '../checks/write-marks.ts';
+import { transfer } from './bank-action.ts';
+import { chance, pick } from './draw.ts';
+import { append } from './list-action.ts';
+import type { SdkConsistency } from './sdk-caller.ts';
+import type { SdkActionName } from './sdk-mix.ts';
+import { fresh, type ActionContext } from './action-context.ts';
 
 export interface SdkContext extends ActionContext {
   readonly hotKeys: number;

@@ -1,13 +1,13 @@
 /** Converts history calls to SDK calls, and SDK results to the history format, without interpreting them. */
-import { cmp, del, get, put } from '../../../../client/api/txn.js';
-import type { Client } from '../../../../client/client.js';
-import type { CallOptions } from '../../../../client/calls/caller.js';
-import { type Revision, revision } from '../../../../client/core/ids.js';
-import type { KeyRange } from '../../../../client/wire/key-range.js';
-import type { KeyValue as SdkKeyValue } from '../../../../client/wire/key-value.js';
-import type { DeleteResult, RangeResult } from '../../../../client/wire/kv-responses.js';
-import type { Consistency } from '../../../../client/wire/request.js';
-import type { Answer, Call, Compare, KeyValue, OpAnswer, Range, RangeAnswer, TxnOp } from '../../checkers/operation.js';
+import { cmp, del, get, put } from '../../../../client/api/txn.ts';
+import type { Client } from '../../../../client/client.ts';
+import type { CallOptions } from '../../../../client/calls/caller.ts';
+import { type Revision, revision } from '../../../../client/core/ids.ts';
+import type { KeyRange } from '../../../../client/wire/key-range.ts';
+import type { KeyValue as SdkKeyValue } from '../../../../client/wire/key-value.ts';
+import type { DeleteResult, RangeResult } from '../../../../client/wire/kv-responses.ts';
+import type { Consistency } from '../../../../client/wire/request.ts';
+import type { Answer, Call, Compare, KeyValue, OpAnswer, Range, RangeAnswer, TxnOp } from '../../checkers/operation.ts';
 
 export interface SdkAnswer {
   readonly revision: number;

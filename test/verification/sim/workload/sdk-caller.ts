@@ -2,19 +2,19 @@
  * Sends calls through SDK clients and records them in the common history format. Outcomes are recorded exactly as the
  * SDK reports them, and are checked against the log and other clients' reads at the end of the run.
  */
-import type { Client } from '../../../../client/client.js';
-import { isQuorateError, type QuorateError } from '../../../../client/core/quorate-error.js';
-import type { Consistency } from '../../../../client/wire/request.js';
-import { putsOf } from '../../checkers/operation-facts.js';
-import type { Call, Operation, Outcome } from '../../checkers/operation.js';
-import type { WorkloadDeps } from '../world/workload-deps.js';
-import { describeCall, describeOutcome } from './describe-call.js';
-import type { Findings } from './findings.js';
-import { isRead } from './outcome-codes.js';
-import { callSdk, type SdkAnswer } from './sdk-call.js';
-import type { Sightings } from './sightings.js';
-import type { Tally } from './tally.js';
-import { OutcomeChecker } from './outcome-checker.js';
+import type { Client } from '../../../../client/client.ts';
+import { isQuorateError, type QuorateError } from '../../../../client/core/quorate-error.ts';
+import type { Consistency } from '../../../../client/wire/request.ts';
+import { putsOf } from '../../checkers/operation-facts.ts';
+import type { Call, Operation, Outcome } from '../../checkers/operation.ts';
+import type { WorkloadDeps } from '../world/workload-deps.ts';
+import { describeCall, describeOutcome } from './describe-call.ts';
+import type { Findings } from './findings.ts';
+import { isRead } from './outcome-codes.ts';
+import { callSdk, type SdkAnswer } from './sdk-call.ts';
+import type { Sightings } from './sightings.ts';
+import type { Tally } from './tally.ts';
+import { OutcomeChecker } from './outcome-checker.ts';
 
 /** One SDK client instance, from its connection to its end. */
 export interface SdkInstance {

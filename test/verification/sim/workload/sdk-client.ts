@@ -2,17 +2,17 @@
  * A simulated SDK user. Its process connects, runs several concurrent workers, and then closes or crashes. A new
  * process with a new session replaces it, until the run ends.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { Call, Operation } from '../../checkers/operation.js';
-import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
-import { connectSdk } from './sdk-connect.js';
-import { chance, pick, pickWeighted } from './draw.js';
-import type { Findings } from './findings.js';
-import { isWorthAnotherTry } from './outcome-codes.js';
-import type { SdkCaller, SdkConsistency, SdkInstance } from './sdk-caller.js';
-import type { SdkMix } from './sdk-mix.js';
-import { hotKey, sdkActions, type SdkContext } from './sdk-actions.js';
-import type { Board } from './action-context.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { Call, Operation } from '../../checkers/operation.ts';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.ts';
+import { connectSdk } from './sdk-connect.ts';
+import { chance, pick, pickWeighted } from './draw.ts';
+import type { Findings } from './findings.ts';
+import { isWorthAnotherTry } from './outcome-codes.ts';
+import type { SdkCaller, SdkConsistency, SdkInstance } from './sdk-caller.ts';
+import type { SdkMix } from './sdk-mix.ts';
+import { hotKey, sdkActions, type SdkContext } from './sdk-actions.ts';
+import type { Board } from './action-context.ts';
 
 const PAUSE_MS = 200;
 /** The number of puts in a flood, which exceeds a session's reply window. */

@@ -1,17 +1,17 @@
 /** Runs the SDK key-value clients of a simulation and checks their outcomes. */
-import { seededRandom } from '../../../../server/lib/random.js';
-import type { FinalHistory } from '../../checkers/final-history.js';
-import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
-import { SdkCaller } from './sdk-caller.js';
-import { SdkClient } from './sdk-client.js';
-import { drawSdkMix } from './sdk-mix.js';
-import { hotKey } from './sdk-actions.js';
-import type { Tally } from './tally.js';
-import type { Board } from './action-context.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import type { FinalHistory } from '../../checkers/final-history.ts';
+import type { Operation } from '../../checkers/operation.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
+import { SdkCaller } from './sdk-caller.ts';
+import { SdkClient } from './sdk-client.ts';
+import { drawSdkMix } from './sdk-mix.ts';
+import { hotKey } from './sdk-actions.ts';
+import type { Tally } from './tally.ts';
+import type { Board } from './action-context.ts';
 
 /** The base of these clients' IDs, above those of the plan's clients. */
 const FIRST_CLIENT = 10_000;

@@ -1,10 +1,10 @@
 /** Starts a simulated SDK process and connects it to the cluster. */
-import type { Client } from '../../../../client/client.js';
-import { connect, type ConnectOptions } from '../../../../client/index.js';
-import { isQuorateError } from '../../../../client/core/quorate-error.js';
-import { withSeededIds } from '../../../../testing/virtual/draws.js';
-import type { SdkProcess, SdkProcessOptions, WorkloadDeps } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
+import type { Client } from '../../../../client/client.ts';
+import { connect, type ConnectOptions } from '../../../../client/index.ts';
+import { isQuorateError } from '../../../../client/core/quorate-error.ts';
+import { withSeededIds } from '../../../../testing/virtual/draws.ts';
+import type { SdkProcess, SdkProcessOptions, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
 
 const CONNECT_MS = 10_000;
 const PAUSE_MS = 200;

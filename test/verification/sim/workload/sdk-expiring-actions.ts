@@ -1,10 +1,10 @@
 /** The actions of an SDK grant worker on expiring locks. They use the same mutexes as the renewed locks. */
-import { extendLock, releaseLock } from '../../../../client/expiring-lock-calls.js';
-import { DURATIONS_MS } from '../plan/draw-expiring-locks.js';
-import { SHARED_OWNER } from '../world/workload-deps.js';
-import { chance, pick } from './draw.js';
-import { sdkLockNames } from './sdk-grant-actions.js';
-import type { SdkGrantWorker } from './sdk-grant-worker.js';
+import { extendLock, releaseLock } from '../../../../client/expiring-lock-calls.ts';
+import { DURATIONS_MS } from '../plan/draw-expiring-locks.ts';
+import { SHARED_OWNER } from '../world/workload-deps.ts';
+import { chance, pick } from './draw.ts';
+import { sdkLockNames } from './sdk-grant-actions.ts';
+import type { SdkGrantWorker } from './sdk-grant-worker.ts';
 
 /** A cluster refuses the feature until its leader knows the release of every member. */
 const TOO_EARLY = 'UNSUPPORTED';

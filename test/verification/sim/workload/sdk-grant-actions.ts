@@ -1,8 +1,8 @@
 /** The actions of an SDK grant worker. */
-import type { Mutex } from '../../../../client/recipes/locks/mutex.js';
-import { between, chance, pick } from './draw.js';
-import type { SdkGrantWorker, Wanted } from './sdk-grant-worker.js';
-import type { SdkGrantActionName } from './sdk-grant-mix.js';
+import type { Mutex } from '../../../../client/recipes/locks/mutex.ts';
+import { between, chance, pick } from './draw.ts';
+import type { SdkGrantWorker, Wanted } from './sdk-grant-worker.ts';
+import type { SdkGrantActionName } from './sdk-grant-mix.ts';
 
 type SdkGrantAction = (worker: SdkGrantWorker) => Promise<unknown>;
 

@@ -2,14 +2,14 @@
  * Runs a sequence of simulated processes that acquire grants through the SDK, until the run ends. Each process runs
  * workers, election candidates and election observers concurrently.
  */
-import { seededRandom, type Random } from '../../../../server/lib/random.js';
-import { connectSdk } from './sdk-connect.js';
-import { chance, pickWeighted } from './draw.js';
-import { useExpiringLock } from './sdk-expiring-actions.js';
-import { campaign, observe } from './sdk-grant-election.js';
-import { SdkGrantWorker } from './sdk-grant-worker.js';
-import { type SdkGrantArgs, SdkGrantProcess } from './sdk-grant-process.js';
-import { everything, sdkGrantActions } from './sdk-grant-actions.js';
+import { seededRandom, type Random } from '../../../../server/lib/random.ts';
+import { connectSdk } from './sdk-connect.ts';
+import { chance, pickWeighted } from './draw.ts';
+import { useExpiringLock } from './sdk-expiring-actions.ts';
+import { campaign, observe } from './sdk-grant-election.ts';
+import { SdkGrantWorker } from './sdk-grant-worker.ts';
+import { type SdkGrantArgs, SdkGrantProcess } from './sdk-grant-process.ts';
+import { everything, sdkGrantActions } from './sdk-grant-actions.ts';
 
 const PAUSE_MS = 200;
 const PROOF_MS = 20_000;

@@ -1,17 +1,17 @@
 /** Runs the SDK grant processes of a simulation and checks their results. */
-import { seededRandom } from '../../../../server/lib/random.js';
-import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
-import { SdkGrantClient } from './sdk-grant-client.js';
-import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
-import { hasGrantReads, hasReleaseOps } from '../plan/draw-release-ops.js';
-import { drawSdkGrantMix } from './sdk-grant-mix.js';
-import { GuardedWriteChecker } from './guarded-write-checker.js';
-import type { Tally } from './tally.js';
-import type { Board } from './action-context.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import type { Operation } from '../../checkers/operation.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
+import { SdkGrantClient } from './sdk-grant-client.ts';
+import { hasExpiringLocks } from '../plan/draw-expiring-locks.ts';
+import { hasGrantReads, hasReleaseOps } from '../plan/draw-release-ops.ts';
+import { drawSdkGrantMix } from './sdk-grant-mix.ts';
+import { GuardedWriteChecker } from './guarded-write-checker.ts';
+import type { Tally } from './tally.ts';
+import type { Board } from './action-context.ts';
 
 /** The base of these clients' IDs, above those of the plan's clients. */
 const FIRST_CLIENT = 20_000;

@@ -1,9 +1,9 @@
 /** Election candidates and observers. Checks that one candidate's terms never overlap and observers never go back. */
-import type { Election } from '../../../../client/recipes/elections/election.js';
-import { chance, pick } from './draw.js';
-import type { SdkGrantWorker } from './sdk-grant-worker.js';
-import { ELECTION } from './sdk-grant-actions.js';
-import type { SdkHolding } from './sdk-grant-process.js';
+import type { Election } from '../../../../client/recipes/elections/election.ts';
+import { chance, pick } from './draw.ts';
+import type { SdkGrantWorker } from './sdk-grant-worker.ts';
+import { ELECTION } from './sdk-grant-actions.ts';
+import type { SdkHolding } from './sdk-grant-process.ts';
 
 const NAMES = [`election/${ELECTION}`] as const;
 

@@ -1,6 +1,6 @@
 /** The random parameters of a run's SDK grant processes. */
-import type { Random } from '../../../../server/lib/random.js';
-import { between, chance, pick, pickSome, type Weighted } from './draw.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { between, chance, pick, pickSome, type Weighted } from './draw.ts';
 
 export const SDK_GRANT_ACTION_NAMES = ['lock', 'tryLock', 'run', 'share', 'permits', 'several', 'force'] as const;
 

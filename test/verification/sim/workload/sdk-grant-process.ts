@@ -1,13 +1,13 @@
 /** One simulated process that acquires grants through the SDK, and the checks that its workers share. */
-import type { Client } from '../../../../client/client.js';
-import { isLockLost } from '../../../../client/core/lock-loss.js';
-import { isQuorateError } from '../../../../client/core/quorate-error.js';
-import type { HeldGrant, Holding, SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
-import type { SdkGrantMix } from './sdk-grant-mix.js';
-import type { GuardedWriteChecker } from './guarded-write-checker.js';
-import type { Tally } from './tally.js';
-import type { Values } from './values.js';
+import type { Client } from '../../../../client/client.ts';
+import { isLockLost } from '../../../../client/core/lock-loss.ts';
+import { isQuorateError } from '../../../../client/core/quorate-error.ts';
+import type { HeldGrant, Holding, SdkProcess, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
+import type { SdkGrantMix } from './sdk-grant-mix.ts';
+import type { GuardedWriteChecker } from './guarded-write-checker.ts';
+import type { Tally } from './tally.ts';
+import type { Values } from './values.ts';
 
 /** The dependencies that all SDK grant processes of a run share. */
 export interface SdkGrantArgs {

@@ -1,16 +1,16 @@
 /** A sequential worker in an SDK process. It acquires a grant, works under it, and releases it. */
-import type { Lease } from '../../../../client/api/lease.js';
-import { type Op, put, type Txn } from '../../../../client/api/txn.js';
-import { isQuorateError } from '../../../../client/core/quorate-error.js';
-import type { AcquireOptions } from '../../../../client/recipes/locks/acquire.js';
-import type { Term } from '../../../../client/recipes/elections/term.js';
-import type { Grant } from '../../../../client/recipes/locks/grant.js';
-import type { Mutex } from '../../../../client/recipes/locks/mutex.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { AccessRequest } from '../world/workload-deps.js';
-import { between, chance, pick } from './draw.js';
-import type { GuardedCall } from './guarded-write-checker.js';
-import type { SdkGrantProcess, SdkHolding } from './sdk-grant-process.js';
+import type { Lease } from '../../../../client/api/lease.ts';
+import { type Op, put, type Txn } from '../../../../client/api/txn.ts';
+import { isQuorateError } from '../../../../client/core/quorate-error.ts';
+import type { AcquireOptions } from '../../../../client/recipes/locks/acquire.ts';
+import type { Term } from '../../../../client/recipes/elections/term.ts';
+import type { Grant } from '../../../../client/recipes/locks/grant.ts';
+import type { Mutex } from '../../../../client/recipes/locks/mutex.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { AccessRequest } from '../world/workload-deps.ts';
+import { between, chance, pick } from './draw.ts';
+import type { GuardedCall } from './guarded-write-checker.ts';
+import type { SdkGrantProcess, SdkHolding } from './sdk-grant-process.ts';
 
 /** The prefix of the guarded writes' keys, which no other workload writes or deletes. */
 const KEY = 'c';

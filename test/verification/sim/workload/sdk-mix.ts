@@ -1,6 +1,6 @@
 /** The random parameters of a run's SDK key-value clients: action weights, concurrency and timeouts. */
-import type { Random } from '../../../../server/lib/random.js';
-import { between, chance, pick, pickSome, type Weighted } from './draw.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { between, chance, pick, pickSome, type Weighted } from './draw.ts';
 
 export const SDK_ACTION_NAMES = ['put', 'read', 'erase', 'transfer', 'append'] as const;
 

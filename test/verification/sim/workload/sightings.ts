@@ -2,7 +2,7 @@
  * The latest state of each key that any client has seen. Clients use it to build comparisons that often succeed. It may
  * be stale, and no check relies on it.
  */
-import type { Call, KeyValue, Outcome, RangeAnswer, TxnOp } from '../../checkers/operation.js';
+import type { Call, KeyValue, Outcome, RangeAnswer, TxnOp } from '../../checkers/operation.ts';
 
 /** A key's state after some write. `version` and `createRevision` are missing if it was only written, not read. */
 export type Sighting = Pick<KeyValue, 'value' | 'modRevision'> & Partial<KeyValue>;

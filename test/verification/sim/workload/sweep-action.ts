@@ -2,9 +2,9 @@
  * The sweep action: a transaction that mixes puts with an open-ended range delete. etcd allows that, so one revision
  * can write a key twice. The last put survives, which lets reads identify the revision.
  */
-import type { TxnOp } from '../../checkers/operation.js';
-import { chance } from './draw.js';
-import { fresh, type Action } from './action-context.js';
+import type { TxnOp } from '../../checkers/operation.ts';
+import { chance } from './draw.ts';
+import { fresh, type Action } from './action-context.ts';
 
 export const sweep: Action = (context) => {
   const { key, rangeEnd, names } = context.keys.swept(context.random);

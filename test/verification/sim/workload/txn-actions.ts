@@ -1,8 +1,8 @@
 /** Actions that send random transactions, with comparisons and with reads and writes in both branches. */
-import type { Compare, Txn, TxnOp } from '../../checkers/operation.js';
-import { between, chance, pick } from './draw.js';
-import { someRevision } from './register-actions.js';
-import { fresh, type Action, type ActionContext } from './action-context.js';
+import type { Compare, Txn, TxnOp } from '../../checkers/operation.ts';
+import { between, chance, pick } from './draw.ts';
+import { someRevision } from './register-actions.ts';
+import { fresh, type Action, type ActionContext } from './action-context.ts';
 
 export const txn: Action = (context) => context.sendWithRetries(() => drawTxn(context, drawOps));
 

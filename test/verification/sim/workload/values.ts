@@ -3,9 +3,9 @@
  *
  *     3.17            3.17:100            3.17:100!xxxxxxxx
  */
-import type { Random } from '../../../../server/lib/random.js';
-import { chance, pick } from './draw.js';
-import type { ValueSizes } from './mix.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { chance, pick } from './draw.ts';
+import type { ValueSizes } from './mix.ts';
 
 /** Padding bytes. They include 0x00 and 0xff, to expose code that treats bytes as text. */
 const FILLERS = ['x', '\x00', '\xff', '\xe9', '\n'];

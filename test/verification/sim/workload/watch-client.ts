@@ -2,18 +2,18 @@
  * A simulated watch client with one stream at a time, to a random member, that carries several watchers. It creates and
  * cancels watchers, stalls, switches members, and resumes its watchers when a stream breaks.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { WatchRefusal, WatchSpec } from '../../../../server/member/member.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import { between, chance, pick, pickWeighted } from './draw.js';
-import type { Findings } from './findings.js';
-import type { Keys } from './keys.js';
-import { LongWatch } from './long-watch.js';
-import type { Sightings } from './sightings.js';
-import type { Tally } from './tally.js';
-import type { Act, WatchMix } from './watch-mix.js';
-import { WatchReading } from './watch-reading.js';
-import { drawSpec } from './watch-specs.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { WatchRefusal, WatchSpec } from '../../../../server/member/member.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import { between, chance, pick, pickWeighted } from './draw.ts';
+import type { Findings } from './findings.ts';
+import type { Keys } from './keys.ts';
+import { LongWatch } from './long-watch.ts';
+import type { Sightings } from './sightings.ts';
+import type { Tally } from './tally.ts';
+import type { Act, WatchMix } from './watch-mix.ts';
+import { WatchReading } from './watch-reading.ts';
+import { drawSpec } from './watch-specs.ts';
 
 /** The number of client-chosen watch IDs. It is small, so that IDs are reused. */
 const CHOSEN_IDS = 3;

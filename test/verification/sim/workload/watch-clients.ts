@@ -1,15 +1,15 @@
 /** Runs the watch clients of a simulation and checks what they received. */
-import { seededRandom } from '../../../../server/lib/random.js';
-import type { Event } from '../../../../server/state/model/result.js';
-import { checkWatches } from '../../checkers/watch-checker.js';
-import { streamOf } from '../../../../testing/virtual/draws.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
-import { placeName, withPlaces } from './long-watch.js';
-import type { Board } from './action-context.js';
-import { WatchClient } from './watch-client.js';
-import { drawWatchMix } from './watch-mix.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
+import { checkWatches } from '../../checkers/watch-checker.ts';
+import { streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
+import { placeName, withPlaces } from './long-watch.ts';
+import type { Board } from './action-context.ts';
+import { WatchClient } from './watch-client.ts';
+import { drawWatchMix } from './watch-mix.ts';
 
 /** After the faults, some watcher must make progress within this time, until all have caught up. */
 const PROGRESS_MS_MAX = 15_000;

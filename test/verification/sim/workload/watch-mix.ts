@@ -1,7 +1,7 @@
 /** The random parameters of a run's watch clients: watch options, reading speed and action weights. */
-import type { Random } from '../../../../server/lib/random.js';
-import type { SimWatchOptions } from '../world/watch-deps.js';
-import { between, chance, pick, type Weighted } from './draw.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { SimWatchOptions } from '../world/watch-deps.ts';
+import { between, chance, pick, type Weighted } from './draw.ts';
 
 /** The kinds of start revision. */
 const STARTS = ['present', 'past', 'future', 'beginning', 'compacted'] as const;

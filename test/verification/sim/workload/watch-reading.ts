@@ -2,12 +2,12 @@
  * The client side of one watch stream. It tracks pending requests and active watchers, and checks that every response
  * is consistent with them. Create responses must arrive in request order.
  */
-import type { WatchRefusal } from '../../../../server/member/member.js';
-import type { WatchConnection, WatchTarget, SimWatchResponse, SimWatchOptions } from '../world/watch-deps.js';
-import type { Target, WorkloadDeps } from '../world/workload-deps.js';
-import type { Findings } from './findings.js';
-import type { LongWatch } from './long-watch.js';
-import type { Tally } from './tally.js';
+import type { WatchRefusal } from '../../../../server/member/member.ts';
+import type { WatchConnection, WatchTarget, SimWatchResponse, SimWatchOptions } from '../world/watch-deps.ts';
+import type { Target, WorkloadDeps } from '../world/workload-deps.ts';
+import type { Findings } from './findings.ts';
+import type { LongWatch } from './long-watch.ts';
+import type { Tally } from './tally.ts';
 
 const ALL_WATCHERS = -1n;
 

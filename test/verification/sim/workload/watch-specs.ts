@@ -1,10 +1,10 @@
 /** Draws random watch requests, based on the keys and revisions that the clients have seen. */
-import type { Random } from '../../../../server/lib/random.js';
-import type { WatchSpec } from '../../../../server/member/member.js';
-import { between, chance, pickWeighted } from './draw.js';
-import { ALL_KEYS, endOfPrefix, type Keys, MANY_KEYS, type Span } from './keys.js';
-import type { Sightings } from './sightings.js';
-import type { WatchMix } from './watch-mix.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { WatchSpec } from '../../../../server/member/member.ts';
+import { between, chance, pickWeighted } from './draw.ts';
+import { ALL_KEYS, endOfPrefix, type Keys, MANY_KEYS, type Span } from './keys.ts';
+import type { Sightings } from './sightings.ts';
+import type { WatchMix } from './watch-mix.ts';
 
 export interface SpecDeps {
   readonly random: Random;

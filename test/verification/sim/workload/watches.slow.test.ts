@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { missingCounters } from '../bundled.js';
+import { missingCounters } from '../bundled.ts';
 
 describe('the watch workload of the simulator', { timeout: 180_000 }, () => {
   it('covers resumed, canceled, rejected and compacted watches without a false violation', async () => {

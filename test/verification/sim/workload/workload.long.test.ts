@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { faultyMembers as wrappers, judgedRun, missingCounters, QuorateError } from '../bundled.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { MemberWrapper } from './judged-run.js';
+import { faultyMembers as wrappers, judgedRun, missingCounters, QuorateError } from '../bundled.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { MemberWrapper } from './judged-run.ts';
 
 const HISTORY = /^(revision order|linearizability|append cycles): /;
 

@@ -2,36 +2,36 @@
  * The workload of a simulated cluster. Clients generated from the seed call the members while faults are injected. All
  * calls are recorded, and the checkers verify the histories at the end of the run.
  */
-import { seededRandom } from '../../../../server/lib/random.js';
-import { checkHistory } from '../../checkers/check-history.js';
-import type { FinalHistory } from '../../checkers/final-history.js';
-import { endsFrom } from '../../checkers/lease-ends.js';
-import type { Operation } from '../../checkers/operation.js';
-import { drawFirstNumber } from '../plan/draw-first-number.js';
-import type { Plan } from '../plan/plan-types.js';
-import { userName } from '../world/user-changes.js';
-import type { Finding, MakeWorkload, Target, Workload, WorkloadDeps } from '../world/workload-deps.js';
-import { checkSum } from './bank.js';
-import { Caller } from './caller.js';
-import { Client } from './client.js';
-import { CronClients } from './cron-clients.js';
-import { readFinalHistory } from './final-reads.js';
-import { Findings } from './findings.js';
-import { GrantClients } from './grant-clients.js';
-import { Keys } from './keys.js';
-import { LeaseClients } from './lease-clients.js';
-import { drawMix } from './mix.js';
-import type { RetryArgs } from './retry.js';
-import { afterOlderCluster } from './older-cluster.js';
-import { checkMemberLiveness } from './member-liveness.js';
-import { RevisionGaps } from './revision-gaps.js';
-import { SdkClients } from './sdk-clients.js';
-import { SdkGrantClients } from './sdk-grant-clients.js';
-import { Sightings } from './sightings.js';
-import { Tally } from './tally.js';
-import type { Board } from './action-context.js';
-import { Values } from './values.js';
-import { WatchClients } from './watch-clients.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import { checkHistory } from '../../checkers/check-history.ts';
+import type { FinalHistory } from '../../checkers/final-history.ts';
+import { endsFrom } from '../../checkers/lease-ends.ts';
+import type { Operation } from '../../checkers/operation.ts';
+import { drawFirstNumber } from '../plan/draw-first-number.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import { userName } from '../world/user-changes.ts';
+import type { Finding, MakeWorkload, Target, Workload, WorkloadDeps } from '../world/workload-deps.ts';
+import { checkSum } from './bank.ts';
+import { Caller } from './caller.ts';
+import { Client } from './client.ts';
+import { CronClients } from './cron-clients.ts';
+import { readFinalHistory } from './final-reads.ts';
+import { Findings } from './findings.ts';
+import { GrantClients } from './grant-clients.ts';
+import { Keys } from './keys.ts';
+import { LeaseClients } from './lease-clients.ts';
+import { drawMix } from './mix.ts';
+import type { RetryArgs } from './retry.ts';
+import { afterOlderCluster } from './older-cluster.ts';
+import { checkMemberLiveness } from './member-liveness.ts';
+import { RevisionGaps } from './revision-gaps.ts';
+import { SdkClients } from './sdk-clients.ts';
+import { SdkGrantClients } from './sdk-grant-clients.ts';
+import { Sightings } from './sightings.ts';
+import { Tally } from './tally.ts';
+import type { Board } from './action-context.ts';
+import { Values } from './values.ts';
+import { WatchClients } from './watch-clients.ts';
 
 /** The time limit of the final reads, in ms of simulated real time. */
 const FINAL_READS_MS = 60_000;

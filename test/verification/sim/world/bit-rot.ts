@@ -1,17 +1,17 @@
-import { type ByteString, byteStringFrom } from '../../../../server/lib/bytes.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { rebuildState } from '../../../../server/node/apply/rebuild.js';
-import { decodeActive } from '../../../../server/storage/codec/codec.js';
-import { logRange, metaKey, stateRange } from '../../../../server/storage/codec/keys.js';
-import { openRecord } from '../../../../server/storage/codec/record.js';
-import { openMemberStore } from '../../../../server/storage/open-member-store.js';
-import { isCorruption } from '../../../../server/storage/storage-errors.js';
-import { pick, streamOf } from '../../../../testing/virtual/draws.js';
-import type { Host } from './host.js';
-import { SimProcess } from '../../../../testing/virtual/process.js';
-import type { SimDisk } from './sim-disk.js';
-import { simEngine } from '../../../../testing/virtual/engine.js';
-import { CLUSTER_ID, type World } from './world.js';
+import { type ByteString, byteStringFrom } from '../../../../server/lib/bytes.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { rebuildState } from '../../../../server/node/apply/rebuild.ts';
+import { decodeActive } from '../../../../server/storage/codec/codec.ts';
+import { logRange, metaKey, stateRange } from '../../../../server/storage/codec/keys.ts';
+import { openRecord } from '../../../../server/storage/codec/record.ts';
+import { openMemberStore } from '../../../../server/storage/open-member-store.ts';
+import { isCorruption } from '../../../../server/storage/storage-errors.ts';
+import { pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Host } from './host.ts';
+import { SimProcess } from '../../../../testing/virtual/process.ts';
+import type { SimDisk } from './sim-disk.ts';
+import { simEngine } from '../../../../testing/virtual/engine.ts';
+import { CLUSTER_ID, type World } from './world.ts';
 
 /**
  * Flips one bit on the disk of a dead member, opens its store once more, and checks that loading reports the

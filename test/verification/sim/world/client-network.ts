@@ -2,16 +2,16 @@
  * The SDK client processes and the network between them and the members. It injects its own faults, at the strengths in
  * the plan: broken streams, unreachable members, slow frames and paused processes. Every fault is temporary.
  */
-import type { Connection, Metadata, Stream, StreamHandler, Transport } from '../../../../client/transport/transport.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import { ClientStream, type ClientStreamDeps, type StreamMember } from '../../../../testing/virtual/client-stream.js';
-import { between, chance, longTail, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import { clockOf, SimProcess } from '../../../../testing/virtual/process.js';
-import { type FaultKind, leaseHolders, type Plan } from '../plan/plan-types.js';
-import type { Trace } from './trace.js';
-import type { VirtualTime } from '../../../../testing/virtual/time.js';
-import type { SdkDeps, SdkProcess, SdkProcessOptions } from './workload-deps.js';
+import type { Connection, Metadata, Stream, StreamHandler, Transport } from '../../../../client/transport/transport.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import { ClientStream, type ClientStreamDeps, type StreamMember } from '../../../../testing/virtual/client-stream.ts';
+import { between, chance, longTail, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import { clockOf, SimProcess } from '../../../../testing/virtual/process.ts';
+import { type FaultKind, leaseHolders, type Plan } from '../plan/plan-types.ts';
+import type { Trace } from './trace.ts';
+import type { VirtualTime } from '../../../../testing/virtual/time.ts';
+import type { SdkDeps, SdkProcess, SdkProcessOptions } from './workload-deps.ts';
 
 /** Mean interval between two faults of a kind, over all clients, at full strength, in true ms. */
 const EVERY_MS = { cut: 2500, pause: 4000, jump: 6000, away: 20_000 } as const;

@@ -1,8 +1,8 @@
-import type { Random } from '../../../../server/lib/random.js';
-import { membersOf } from '../../../../server/raft/membership.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import { longTail } from '../../../../testing/virtual/draws.js';
-import type { World } from './world.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { membersOf } from '../../../../server/raft/membership.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import { longTail } from '../../../../testing/virtual/draws.ts';
+import type { World } from './world.ts';
 
 /** The longest time that a removed member keeps running, possibly unaware of its removal. */
 const REMOVED_RUNS_MS = 20_000;

@@ -1,8 +1,8 @@
 /** A watch stream that reads directly from the member, without gRPC, as in-process consumers do. */
-import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../../../server/member/member.js';
-import type { Event } from '../../../../server/state/model/result.js';
-import type { Outlet, ServedWatch } from './watch-stream.js';
-import type { SimWatchRequest, SimWatchResponse } from './watch-deps.js';
+import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../../../server/member/member.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
+import type { Outlet, ServedWatch } from './watch-stream.ts';
+import type { SimWatchRequest, SimWatchResponse } from './watch-deps.ts';
 
 export class DirectWatch implements ServedWatch, StreamReader {
   readonly #outlet: Outlet;

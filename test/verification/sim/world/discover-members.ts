@@ -2,9 +2,9 @@
  * Simulates how a joining member discovers the member list: it polls the running members until one of them lists it. It
  * applies the log entries that produced this list only later.
  */
-import type { NodeId } from '../../../../server/raft/types.js';
-import type { DiscoveredMembers, Incarnation, Running } from './host.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import type { DiscoveredMembers, Incarnation, Running } from './host.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
 
 const RETRY_MS = 20;
 /**

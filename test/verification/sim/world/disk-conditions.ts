@@ -1,13 +1,13 @@
 /**
  * Decides the latency and errors of each simulated disk. Disks are fast and reliable unless the plan has disk faults.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import { EngineError } from '../../../../server/storage/engine/engine.js';
-import { between, chance, longTail, streamOf } from '../../../../testing/virtual/draws.js';
-import type { FaultCounts } from './fault-counts.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { DiskBehavior, WriteMoment } from '../../../../testing/virtual/disk.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import { EngineError } from '../../../../server/storage/engine/engine.ts';
+import { between, chance, longTail, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { FaultCounts } from './fault-counts.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { DiskBehavior, WriteMoment } from '../../../../testing/virtual/disk.ts';
 
 const BASE_MS = { write: 0.1, sync: 1.5, read: 0.2 } as const;
 /** Probabilities and delays at fault strength 1. */

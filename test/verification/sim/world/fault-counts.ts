@@ -1,5 +1,5 @@
 /** Counts how often each kind of fault was actually injected. */
-import { FAULT_KINDS, type FaultKind } from '../plan/plan-types.js';
+import { FAULT_KINDS, type FaultKind } from '../plan/plan-types.ts';
 
 export class FaultCounts {
   readonly #counts = new Map<FaultKind, number>(FAULT_KINDS.map((kind) => [kind, 0]));

@@ -2,17 +2,17 @@
  * Schedules the faults of a run. Each kind has its own random stream and recurs, at a rate set by its strength, until
  * the fault phase ends. Partitions, pauses and full disks are undone after a while.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import { areMemberClocksSynchronized, drawWrongClock, HOUR_MS } from '../plan/draw-member-clocks.js';
-import { hasRequestPauses } from '../plan/draw-request-pauses.js';
-import { between, chance, longTail, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
-import type { CrashMoment, Incarnation, Host } from './host.js';
-import { Operator } from './operator.js';
-import type { FaultKind } from '../plan/plan-types.js';
-import { Repairs } from './repairs.js';
-import { drawCut } from '../../../../testing/virtual/disk.js';
-import type { World } from './world.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import { areMemberClocksSynchronized, drawWrongClock, HOUR_MS } from '../plan/draw-member-clocks.ts';
+import { hasRequestPauses } from '../plan/draw-request-pauses.ts';
+import { between, chance, longTail, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { CrashMoment, Incarnation, Host } from './host.ts';
+import { Operator } from './operator.ts';
+import type { FaultKind } from '../plan/plan-types.ts';
+import { Repairs } from './repairs.ts';
+import { drawCut } from '../../../../testing/virtual/disk.ts';
+import type { World } from './world.ts';
 
 /** Mean interval between two faults of a kind, over the whole cluster, at full strength, in true ms. */
 const EVERY_MS = {

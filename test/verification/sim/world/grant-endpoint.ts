@@ -10,8 +10,8 @@ import type {
   QueuesReply,
   GrantMember,
   QueueReply,
-} from '../../../../server/member/grant-member.js';
-import type { Header, RequestOptions } from '../../../../server/member/member.js';
+} from '../../../../server/member/grant-member.ts';
+import type { Header, RequestOptions } from '../../../../server/member/member.ts';
 import type {
   GrantAcquireCommand,
   GrantExtendCommand,
@@ -19,9 +19,9 @@ import type {
   GrantProclaimCommand,
   GrantReleaseCommand,
   GrantReleaseOwnedCommand,
-} from '../../../../server/state/model/command.js';
-import type { Call, KvEndpoint } from './kv-endpoint.js';
-import type { ServedGrants } from './served-grants.js';
+} from '../../../../server/state/model/command.ts';
+import type { Call, KvEndpoint } from './kv-endpoint.ts';
+import type { ServedGrants } from './served-grants.ts';
 
 interface Answer {
   readonly header: Header;

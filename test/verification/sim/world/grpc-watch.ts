@@ -7,24 +7,24 @@ import {
   Event_DeleteCause,
   Event_EventType,
   type KeyValue as WireKeyValue,
-} from '@quorate/proto/etcd/mvcc.js';
-import { WatchCreateRequest_FilterType, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
-import { byteStringFrom, bytesFrom } from '../../../../server/lib/bytes.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { WatchRefusal, WatchSource, WatchSpec } from '../../../../server/member/member.js';
-import type { GrpcStatus } from '../../../../server/rpc/call/errors.js';
-import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
-import type { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
-import { FRAME_HEADER_BYTES } from '../../../../server/rpc/framing/message-frame.js';
-import { WatchEncoder } from '../../../../server/rpc/watch/watch-response.js';
-import { LargeResponses } from '../../../../server/rpc/watch/large-responses.js';
-import { WatchCall } from '../../../../server/rpc/watch/watch-call.js';
-import type { DeleteCause, Event, KeyValue } from '../../../../server/state/model/result.js';
-import { noCredentials } from '../../../server/rpc/open-auth.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import type { Outlet, ServedWatch } from './watch-stream.js';
-import { UNKNOWN_SUB, type SimWatchRequest, type SimWatchResponse, type SimWatchOptions } from './watch-deps.js';
+} from '../../../../proto/gen/etcd/mvcc.ts';
+import { WatchCreateRequest_FilterType, WatchRequest, WatchResponse } from '../../../../proto/gen/etcd/watch.ts';
+import { byteStringFrom, bytesFrom } from '../../../../server/lib/bytes.ts';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { WatchRefusal, WatchSource, WatchSpec } from '../../../../server/member/member.ts';
+import type { GrpcStatus } from '../../../../server/rpc/call/errors.ts';
+import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.ts';
+import type { MessageBundle } from '../../../../server/rpc/framing/message-bundle.ts';
+import { FRAME_HEADER_BYTES } from '../../../../server/rpc/framing/message-frame.ts';
+import { WatchEncoder } from '../../../../server/rpc/watch/watch-response.ts';
+import { LargeResponses } from '../../../../server/rpc/watch/large-responses.ts';
+import { WatchCall } from '../../../../server/rpc/watch/watch-call.ts';
+import type { DeleteCause, Event, KeyValue } from '../../../../server/state/model/result.ts';
+import { noCredentials } from '../../../server/rpc/open-auth.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import type { Outlet, ServedWatch } from './watch-stream.ts';
+import { UNKNOWN_SUB, type SimWatchRequest, type SimWatchResponse, type SimWatchOptions } from './watch-deps.ts';
 
 export interface GrpcWatchDeps {
   readonly source: WatchSource;

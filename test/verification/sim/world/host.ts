@@ -2,28 +2,28 @@
  * A `Host` is a simulated member's machine and survives restarts. An `Incarnation` is one process on that host, from
  * its start to its exit or crash.
  */
-import type { LeaseMember } from '../../../../server/member/lease-member.js';
-import type { NodeAuthMember } from '../../../../server/member/auth/auth-member.js';
-import type { KvMember } from '../../../../server/member/kv-member.js';
-import type { LearnerPromotion } from '../../../../server/membership/learner-promotion.js';
-import type { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.js';
-import type { RaftNode } from '../../../../server/node/raft-node.js';
-import type { Features } from '../../../../server/node/options.js';
-import type { PeerReceiver } from '../../../../server/node/ports.js';
-import type { LogIndex, NodeId } from '../../../../server/raft/types.js';
-import type { MemberRecord } from '../../../../server/state/model/result.js';
-import type { GrantTarget } from './grant-endpoint.js';
-import type { GrantWaits } from '../checks/grant-waits.js';
-import type { KvEndpoint } from './kv-endpoint.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import type { ServedGrants } from './served-grants.js';
-import type { SessionEndpoint } from './session-endpoint.js';
-import type { WriteMoment } from '../../../../testing/virtual/disk.js';
-import type { SimDisk } from './sim-disk.js';
-import type { SimIdentityFile } from '../../../../testing/virtual/identity-file.js';
-import type { Watched } from '../checks/step-checks.js';
-import type { WatchedHashes } from '../checks/member-hashes.js';
-import type { WatchEndpoint } from './watch-endpoint.js';
+import type { LeaseMember } from '../../../../server/member/lease-member.ts';
+import type { NodeAuthMember } from '../../../../server/member/auth/auth-member.ts';
+import type { KvMember } from '../../../../server/member/kv-member.ts';
+import type { LearnerPromotion } from '../../../../server/membership/learner-promotion.ts';
+import type { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.ts';
+import type { RaftNode } from '../../../../server/node/raft-node.ts';
+import type { Features } from '../../../../server/node/options.ts';
+import type { PeerReceiver } from '../../../../server/node/ports.ts';
+import type { LogIndex, NodeId } from '../../../../server/raft/types.ts';
+import type { MemberRecord } from '../../../../server/state/model/result.ts';
+import type { GrantTarget } from './grant-endpoint.ts';
+import type { GrantWaits } from '../checks/grant-waits.ts';
+import type { KvEndpoint } from './kv-endpoint.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import type { ServedGrants } from './served-grants.ts';
+import type { SessionEndpoint } from './session-endpoint.ts';
+import type { WriteMoment } from '../../../../testing/virtual/disk.ts';
+import type { SimDisk } from './sim-disk.ts';
+import type { SimIdentityFile } from '../../../../testing/virtual/identity-file.ts';
+import type { Watched } from '../checks/step-checks.ts';
+import type { WatchedHashes } from '../checks/member-hashes.ts';
+import type { WatchEndpoint } from './watch-endpoint.ts';
 
 export interface Incarnation {
   readonly host: Host;

@@ -3,9 +3,9 @@
  * paused member handles requests when it resumes; a call to a dead member never settles. Every response is checked when
  * the member sends it.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { KvMember } from '../../../../server/member/kv-member.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { KvMember } from '../../../../server/member/kv-member.ts';
 import type {
   Admin,
   AlarmChange,
@@ -24,22 +24,22 @@ import type {
   RequestOptions,
   ServingState,
   TxnReply,
-} from '../../../../server/member/member.js';
-import { MEMBER } from '../../../../server/state/model/caller.js';
+} from '../../../../server/member/member.ts';
+import { MEMBER } from '../../../../server/state/model/caller.ts';
 import type {
   CompactCommand,
   DeleteRangeCommand,
   PutCommand,
   RangeQuery,
   TxnCommand,
-} from '../../../../server/state/model/command.js';
-import { isReadOnlyTxn, isSerializableTxn } from '../../../../server/state/read-only-txn.js';
-import type { MemberInfo } from '../../../../server/state/model/result.js';
-import { longTail } from '../../../../testing/virtual/draws.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import type { AnswerChecks } from '../checks/answers.js';
-import type { Trace } from './trace.js';
-import type { VirtualTime } from '../../../../testing/virtual/time.js';
+} from '../../../../server/state/model/command.ts';
+import { isReadOnlyTxn, isSerializableTxn } from '../../../../server/state/read-only-txn.ts';
+import type { MemberInfo } from '../../../../server/state/model/result.ts';
+import { longTail } from '../../../../testing/virtual/draws.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import type { AnswerChecks } from '../checks/answers.ts';
+import type { Trace } from './trace.ts';
+import type { VirtualTime } from '../../../../testing/virtual/time.ts';
 
 const CLIENT_LATENCY_MS = { from: 0.1, to: 2 } as const;
 /** The calls that must always complete or fail, unlike a wait for a grant. */

@@ -2,12 +2,12 @@
  * Proposes the first write of a session again after the session is closed, as a member does that was cut off while it had
  * the request. The network faults alone rarely delay a request for that long. The session checks judge the result.
  */
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import { SETTLED_WHEN_CLOSED } from '../../../../server/state/session/session-limits.js';
-import { longTail, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import type { ReferenceEntry } from '../checks/reference-state.js';
-import type { Running } from './host.js';
-import type { World } from './world.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import { SETTLED_WHEN_CLOSED } from '../../../../server/state/session/session-limits.ts';
+import { longTail, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { ReferenceEntry } from '../checks/reference-state.ts';
+import type { Running } from './host.ts';
+import type { World } from './world.ts';
 
 const DELAY_MS_MAX = 3_000;
 const IGNORED = { applied: () => undefined, failed: () => undefined };

@@ -5,9 +5,9 @@ import type {
   LeaseListReply,
   LeaseMember,
   LeaseTimeToLiveReply,
-} from '../../../../server/member/lease-member.js';
-import type { Header, RequestOptions } from '../../../../server/member/member.js';
-import type { KvEndpoint } from './kv-endpoint.js';
+} from '../../../../server/member/lease-member.ts';
+import type { Header, RequestOptions } from '../../../../server/member/member.ts';
+import type { KvEndpoint } from './kv-endpoint.ts';
 
 const headerOf = ({ header }: { readonly header: Header }): Header => header;
 

@@ -1,13 +1,13 @@
 /** Limits the space of the simulated members, and runs their NOSPACE alarms and their compaction under pressure. */
-import { HeapAccount } from '../../../../server/lib/heap-account.js';
-import type { KvMember } from '../../../../server/member/kv-member.js';
-import { SpaceAlarm, type SpaceAlarmDeps } from '../../../../server/member/maintenance/space-alarm.js';
-import type { Report } from '../checks/check-report.js';
-import { PressureChecks } from '../checks/pressure.js';
-import type { ReferenceState } from '../checks/reference-state.js';
-import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
-import { drawQuotaBytes } from '../plan/draw-quota.js';
-import type { Plan } from '../plan/plan-types.js';
+import { HeapAccount } from '../../../../server/lib/heap-account.ts';
+import type { KvMember } from '../../../../server/member/kv-member.ts';
+import { SpaceAlarm, type SpaceAlarmDeps } from '../../../../server/member/maintenance/space-alarm.ts';
+import type { Report } from '../checks/check-report.ts';
+import { PressureChecks } from '../checks/pressure.ts';
+import type { ReferenceState } from '../checks/reference-state.ts';
+import { drawFullStore, type FullStore } from '../plan/draw-full-store.ts';
+import { drawQuotaBytes } from '../plan/draw-quota.ts';
+import type { Plan } from '../plan/plan-types.ts';
 
 /** The parts of `World` that `MemberSpace` uses. */
 export interface SpaceWorld {

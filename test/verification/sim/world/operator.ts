@@ -3,14 +3,14 @@
  * the usual rules: promote a learner only after it has caught up, never remove a member that the quorum needs, and
  * never reuse an ID.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { ConfChange } from '../../../../server/raft/membership.js';
-import { quorumSize } from '../../../../server/raft/quorum.js';
-import type { RaftStatus } from '../../../../server/raft/raft.js';
-import type { ConfState, NodeId } from '../../../../server/raft/types.js';
-import { pick } from '../../../../testing/virtual/draws.js';
-import { decommissionLater } from './decommission.js';
-import type { World } from './world.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { ConfChange } from '../../../../server/raft/membership.ts';
+import { quorumSize } from '../../../../server/raft/quorum.ts';
+import type { RaftStatus } from '../../../../server/raft/raft.ts';
+import type { ConfState, NodeId } from '../../../../server/raft/types.ts';
+import { pick } from '../../../../testing/virtual/draws.ts';
+import { decommissionLater } from './decommission.ts';
+import type { World } from './world.ts';
 
 /** Maximum number of members that a run creates beyond its initial members and spares. */
 const REPLACEMENTS_MAX = 3;

@@ -3,20 +3,20 @@
  * others stay dead or partitioned. The majority must then elect a leader, acknowledge new writes through every member,
  * converge to the same state, and have no pending work. A step that does not finish in time is a `liveness` violation.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import { describeConf } from '../../../server/raft/describe.js';
-import { membersOf } from '../../../../server/raft/membership.js';
-import { quorumSize } from '../../../../server/raft/quorum.js';
-import type { ConfState, NodeId } from '../../../../server/raft/types.js';
-import { pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
-import type { Faults } from './faults.js';
-import type { Incarnation, Running } from './host.js';
-import { DURATIONS_MS, hasExpiringLocks } from '../plan/draw-expiring-locks.js';
-import { possibleConfs } from '../checks/possible-confs.js';
-import { describeMembers } from '../checks/reference-state.js';
-import { drawCut } from '../../../../testing/virtual/disk.js';
-import { describeError, type World } from './world.js';
-import type { Target, Workload } from './workload-deps.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { describeConf } from '../../../server/raft/describe.ts';
+import { membersOf } from '../../../../server/raft/membership.ts';
+import { quorumSize } from '../../../../server/raft/quorum.ts';
+import type { ConfState, NodeId } from '../../../../server/raft/types.ts';
+import { pick, shuffled, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Faults } from './faults.ts';
+import type { Incarnation, Running } from './host.ts';
+import { DURATIONS_MS, hasExpiringLocks } from '../plan/draw-expiring-locks.ts';
+import { possibleConfs } from '../checks/possible-confs.ts';
+import { describeMembers } from '../checks/reference-state.ts';
+import { drawCut } from '../../../../testing/virtual/disk.ts';
+import { describeError, type World } from './world.ts';
+import type { Target, Workload } from './workload-deps.ts';
 
 const ELECTIONS_MAX = 20;
 /** The slowest member clock runs at 90% of true time. */

@@ -2,12 +2,12 @@
  * Refused peer connections, which make a member assume that the peer has exited. Before the other faults begin, a drill
  * checks that false reports to a minority depose no leader, and that true reports elect a leader early.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import { between, chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
-import type { Incarnation } from './host.js';
-import type { Workload } from './workload-deps.js';
-import type { World } from './world.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import { between, chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { Incarnation } from './host.ts';
+import type { Workload } from './workload-deps.ts';
+import type { World } from './world.ts';
 
 /** An early election must end within this many heartbeat intervals. The shortest election timeout is five. */
 const EARLY_HEARTBEATS_MAX = 3.5;

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { LEVEL_RAISED } from '../../../../server/node/propose/cluster-level.js';
-import { runPlan } from '../bundled.js';
-import { drawPlan } from '../plan/draw-plan.js';
-import type { Plan } from '../plan/plan-types.js';
+import { LEVEL_RAISED } from '../../../../server/node/propose/cluster-level.ts';
+import { runPlan } from '../bundled.ts';
+import { drawPlan } from '../plan/draw-plan.ts';
+import type { Plan } from '../plan/plan-types.ts';
 
 /** A short run whose only faults are restarts, release changes, membership changes and leadership transfers. */
 const shape: Partial<Plan> = {

@@ -2,20 +2,20 @@
  * Simulates a mixed-version cluster, with upgrades and downgrades while it runs. Compaction stands in for a command
  * that only the newer release supports: a member on the older release must never have to apply it.
  */
-import type { LogFields } from '../../../../server/lib/logger.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { LEVEL_RAISED } from '../../../../server/node/propose/cluster-level.js';
-import { type Features, FEATURES } from '../../../../server/node/options.js';
-import type { RaftNode } from '../../../../server/node/raft-node.js';
-import type { NodeId } from '../../../../server/raft/types.js';
-import type { Command } from '../../../../server/state/model/command.js';
-import type { Report } from '../checks/check-report.js';
-import { chance, streamOf } from '../../../../testing/virtual/draws.js';
-import type { FaultCounts } from './fault-counts.js';
-import type { Incarnation, Host } from './host.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { ReferenceState } from '../checks/reference-state.js';
-import type { Trace } from './trace.js';
+import type { LogFields } from '../../../../server/lib/logger.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import { LEVEL_RAISED } from '../../../../server/node/propose/cluster-level.ts';
+import { type Features, FEATURES } from '../../../../server/node/options.ts';
+import type { RaftNode } from '../../../../server/node/raft-node.ts';
+import type { NodeId } from '../../../../server/raft/types.ts';
+import type { Command } from '../../../../server/state/model/command.ts';
+import type { Report } from '../checks/check-report.ts';
+import { chance, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { FaultCounts } from './fault-counts.ts';
+import type { Incarnation, Host } from './host.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { ReferenceState } from '../checks/reference-state.ts';
+import type { Trace } from './trace.ts';
 
 /** In these seeds, leaders request the newer level whenever they miss a voter. */
 export const PEER_LEVEL_SEEDS = { from: 850_000_000, to: 860_000_000 } as const;

@@ -3,17 +3,17 @@
  * under its ID: the simulated operator asks random members to replace it until that succeeds, and adds and removes
  * other members in between.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import type { MemberChange } from '../../../../server/member/member.js';
-import { membersOf } from '../../../../server/raft/membership.js';
-import type { ConfState, NodeId } from '../../../../server/raft/types.js';
-import { startOnCorruptDisk } from './bit-rot.js';
-import { longTail, pick } from '../../../../testing/virtual/draws.js';
-import type { Host } from './host.js';
-import { possibleConfs } from '../checks/possible-confs.js';
-import { drawCut } from '../../../../testing/virtual/disk.js';
-import { decommissionLater } from './decommission.js';
-import type { World } from './world.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { MemberChange } from '../../../../server/member/member.ts';
+import { membersOf } from '../../../../server/raft/membership.ts';
+import type { ConfState, NodeId } from '../../../../server/raft/types.ts';
+import { startOnCorruptDisk } from './bit-rot.ts';
+import { longTail, pick } from '../../../../testing/virtual/draws.ts';
+import type { Host } from './host.ts';
+import { possibleConfs } from '../checks/possible-confs.ts';
+import { drawCut } from '../../../../testing/virtual/disk.ts';
+import { decommissionLater } from './decommission.ts';
+import type { World } from './world.ts';
 
 /** Maximum number of members that a run creates beyond its initial members and spares. */
 const NEW_MEMBERS_MAX = 12;

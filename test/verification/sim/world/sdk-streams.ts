@@ -1,31 +1,31 @@
 /**
  * Serves the keepalive, observe and watch streams of SDK clients with the real services, including protobuf encoding.
  */
-import { HEARTBEATS_HEADER } from '../../../../common/heartbeats.js';
-import type { CallStatus, Metadata as ClientMetadata } from '../../../../client/transport/transport.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import type { GrantMember } from '../../../../server/member/grant-member.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { KvMember } from '../../../../server/member/kv-member.js';
-import type { LeaseMember } from '../../../../server/member/lease-member.js';
-import { requiresLeader } from '../../../../server/rpc/call/credentials.js';
-import type { Heartbeats } from '../../../../server/rpc/call/heartbeats.js';
-import { localStatus } from '../../../../server/rpc/call/in-process.js';
-import type { MessageStream, ServeStream, StreamReader } from '../../../../server/rpc/call/message-stream.js';
-import { MethodRegistry, StreamCalls } from '../../../../server/rpc/call/registry.js';
-import { serveCoordination } from '../../../../server/rpc/coordination/coordination-service.js';
-import type { GrpcStatus } from '../../../../server/rpc/call/errors.js';
-import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.js';
-import { serveLeases } from '../../../../server/rpc/lease/lease-service.js';
-import type { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { MessageBundle } from '../../../../server/rpc/framing/message-bundle.js';
-import type { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
-import { StreamGuard } from '../../../../server/rpc/call/stream-guard.js';
-import { UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
-import { serveWatches } from '../../../../server/rpc/watch/watch-service.js';
-import type { ServedStream, StreamOutlet } from '../../../../testing/virtual/client-stream.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { memberAuth, memberCallDeps, noCredentials } from '../../../server/rpc/open-auth.js';
+import { HEARTBEATS_HEADER } from '../../../../common/heartbeats.ts';
+import type { CallStatus, Metadata as ClientMetadata } from '../../../../client/transport/transport.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import type { GrantMember } from '../../../../server/member/grant-member.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { KvMember } from '../../../../server/member/kv-member.ts';
+import type { LeaseMember } from '../../../../server/member/lease-member.ts';
+import { requiresLeader } from '../../../../server/rpc/call/credentials.ts';
+import type { Heartbeats } from '../../../../server/rpc/call/heartbeats.ts';
+import { localStatus } from '../../../../server/rpc/call/in-process.ts';
+import type { MessageStream, ServeStream, StreamReader } from '../../../../server/rpc/call/message-stream.ts';
+import { MethodRegistry, StreamCalls } from '../../../../server/rpc/call/registry.ts';
+import { serveCoordination } from '../../../../server/rpc/coordination/coordination-service.ts';
+import type { GrpcStatus } from '../../../../server/rpc/call/errors.ts';
+import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.ts';
+import { serveLeases } from '../../../../server/rpc/lease/lease-service.ts';
+import type { LongCalls } from '../../../../server/rpc/call/long-calls.ts';
+import { MessageBundle } from '../../../../server/rpc/framing/message-bundle.ts';
+import type { RequestLimiter } from '../../../../server/rpc/call/request-limiter.ts';
+import { StreamGuard } from '../../../../server/rpc/call/stream-guard.ts';
+import { UnaryCalls } from '../../../../server/rpc/call/unary-calls.ts';
+import { serveWatches } from '../../../../server/rpc/watch/watch-service.ts';
+import type { ServedStream, StreamOutlet } from '../../../../testing/virtual/client-stream.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import { memberAuth, memberCallDeps, noCredentials } from '../../../server/rpc/open-auth.ts';
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };

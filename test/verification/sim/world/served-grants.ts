@@ -21,23 +21,23 @@ import {
   GrantReleaseOwnedRequest,
   GrantReleaseRequest,
   GrantReleaseResponse,
-} from '@quorate/proto/quorate/v1/coordination.js';
-import { byteStringFrom, bytesFrom } from '../../../../server/lib/bytes.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
-import type { AcquireReply, QueuesReply, GrantMember, QueueReply } from '../../../../server/member/grant-member.js';
-import type { KvMember } from '../../../../server/member/kv-member.js';
-import type { Header, RequestOptions } from '../../../../server/member/member.js';
-import { MethodRegistry, StreamCalls } from '../../../../server/rpc/call/registry.js';
-import { serveCoordination } from '../../../../server/rpc/coordination/coordination-service.js';
-import type { GrpcStatus } from '../../../../server/rpc/call/errors.js';
-import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.js';
-import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
-import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
-import { StreamGuard } from '../../../../server/rpc/call/stream-guard.js';
-import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
-import { UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
+} from '../../../../proto/gen/quorate/v1/coordination.ts';
+import { byteStringFrom, bytesFrom } from '../../../../server/lib/bytes.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import { QuorateError } from '../../../../server/lib/quorate-error.ts';
+import type { AcquireReply, QueuesReply, GrantMember, QueueReply } from '../../../../server/member/grant-member.ts';
+import type { KvMember } from '../../../../server/member/kv-member.ts';
+import type { Header, RequestOptions } from '../../../../server/member/member.ts';
+import { MethodRegistry, StreamCalls } from '../../../../server/rpc/call/registry.ts';
+import { serveCoordination } from '../../../../server/rpc/coordination/coordination-service.ts';
+import type { GrpcStatus } from '../../../../server/rpc/call/errors.ts';
+import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.ts';
+import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.ts';
+import { LongCalls } from '../../../../server/rpc/call/long-calls.ts';
+import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.ts';
+import { StreamGuard } from '../../../../server/rpc/call/stream-guard.ts';
+import type { UnaryCall } from '../../../../server/rpc/call/unary-call.ts';
+import { UnaryCalls } from '../../../../server/rpc/call/unary-calls.ts';
 import type {
   GrantAcquireCommand,
   GrantExtendCommand,
@@ -45,10 +45,10 @@ import type {
   GrantProclaimCommand,
   GrantReleaseCommand,
   GrantReleaseOwnedCommand,
-} from '../../../../server/state/model/command.js';
-import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { noCredentials, memberAuth, memberCallDeps } from '../../../server/rpc/open-auth.js';
+} from '../../../../server/state/model/command.ts';
+import type { GrantEntry } from '../../../../server/state/model/grant-entry.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import { noCredentials, memberAuth, memberCallDeps } from '../../../server/rpc/open-auth.ts';
 
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
 
@@ -183,13 +183,22 @@ class ServedCall implements UnaryCall {
   readonly credentials = noCredentials;
   isClosed = false;
   readonly #listeners: (() => void)[] = [];
+  readonly request: Buffer;
+  readonly deadline: number | undefined;
+  readonly answered: (message: Buffer) => void;
+  readonly refused: (status: GrpcStatus) => void;
 
   constructor(
-    readonly request: Buffer,
-    readonly deadline: number | undefined,
-    readonly answered: (message: Buffer) => void,
-    readonly refused: (status: GrpcStatus) => void,
-  ) {}
+    request: Buffer,
+    deadline: number | undefined,
+    answered: (message: Buffer) => void,
+    refused: (status: GrpcStatus) => void,
+  ) {
+    this.request = request;
+    this.deadline = deadline;
+    this.answered = answered;
+    this.refused = refused;
+  }
 
   onClosed(listener: () => void): void {
     if (!this.isClosed) this.#listeners.push(listener);
@@ -216,11 +225,13 @@ class ObserverCall implements MessageStream {
   readonly requiresLeader = false;
   reader = IGNORING_READER;
   #isClosed = false;
+  readonly onResponse: (message: GrantObserveResponse) => void;
+  readonly onFailure: (status: GrpcStatus) => void;
 
-  constructor(
-    readonly onResponse: (message: GrantObserveResponse) => void,
-    readonly onFailure: (status: GrpcStatus) => void,
-  ) {}
+  constructor(onResponse: (message: GrantObserveResponse) => void, onFailure: (status: GrpcStatus) => void) {
+    this.onResponse = onResponse;
+    this.onFailure = onFailure;
+  }
 
   write(message: Buffer): boolean {
     if (!this.#isClosed) this.onResponse(GrantObserveResponse.decode(message));

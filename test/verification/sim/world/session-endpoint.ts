@@ -1,20 +1,20 @@
 /** Connects the simulated streams of SDK clients to a member's real session handler, including protobuf encoding. */
-import type { CallStatus, Metadata } from '../../../../client/transport/transport.js';
-import { silentLogger } from '../../../../server/lib/logger.js';
-import type { GrantMember } from '../../../../server/member/grant-member.js';
-import type { KvMember } from '../../../../server/member/kv-member.js';
-import type { LeaseMember } from '../../../../server/member/lease-member.js';
-import type { SessionMember } from '../../../../server/member/session-member.js';
-import { MEMBER } from '../../../../server/state/model/caller.js';
-import { Heartbeats } from '../../../../server/rpc/call/heartbeats.js';
-import type { MessageStream, ServeStream } from '../../../../server/rpc/call/message-stream.js';
-import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
-import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
-import { CallStats } from '../../../../server/stats/call-stats.js';
-import { MemberSessions } from '../../../../server/rpc/session/session-service.js';
-import type { ServedStream, StreamMember, StreamOutlet } from '../../../../testing/virtual/client-stream.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { credentialsOf, SdkStreams, type SdkStreamsOptions, watched } from './sdk-streams.js';
+import type { CallStatus, Metadata } from '../../../../client/transport/transport.ts';
+import { silentLogger } from '../../../../server/lib/logger.ts';
+import type { GrantMember } from '../../../../server/member/grant-member.ts';
+import type { KvMember } from '../../../../server/member/kv-member.ts';
+import type { LeaseMember } from '../../../../server/member/lease-member.ts';
+import type { SessionMember } from '../../../../server/member/session-member.ts';
+import { MEMBER } from '../../../../server/state/model/caller.ts';
+import { Heartbeats } from '../../../../server/rpc/call/heartbeats.ts';
+import type { MessageStream, ServeStream } from '../../../../server/rpc/call/message-stream.ts';
+import { LongCalls } from '../../../../server/rpc/call/long-calls.ts';
+import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.ts';
+import { CallStats } from '../../../../server/stats/call-stats.ts';
+import { MemberSessions } from '../../../../server/rpc/session/session-service.ts';
+import type { ServedStream, StreamMember, StreamOutlet } from '../../../../testing/virtual/client-stream.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import { credentialsOf, SdkStreams, type SdkStreamsOptions, watched } from './sdk-streams.ts';
 
 const EXCHANGE = '/quorate.v1.Session/Exchange';
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../../server/lib/random.js';
-import type { Engine, EngineOp } from '../../../../server/storage/engine/engine.js';
-import { EngineError } from '../../../../server/storage/engine/engine.js';
-import { metaPut } from '../../../../server/storage/codec/record-ops.js';
-import { drive } from '../../../../testing/virtual/event-loop.js';
-import { Entries } from '../checks/entries.js';
-import { SimProcess } from '../../../../testing/virtual/process.js';
-import { type CutKind, type DiskBehavior, type WriteMoment } from '../../../../testing/virtual/disk.js';
-import { SimDisk } from './sim-disk.js';
-import { simEngine } from '../../../../testing/virtual/engine.js';
-import { VirtualTime } from '../../../../testing/virtual/time.js';
+import { seededRandom } from '../../../../server/lib/random.ts';
+import type { Engine, EngineOp } from '../../../../server/storage/engine/engine.ts';
+import { EngineError } from '../../../../server/storage/engine/engine.ts';
+import { metaPut } from '../../../../server/storage/codec/record-ops.ts';
+import { drive } from '../../../../testing/virtual/event-loop.ts';
+import { Entries } from '../checks/entries.ts';
+import { SimProcess } from '../../../../testing/virtual/process.ts';
+import { type CutKind, type DiskBehavior, type WriteMoment } from '../../../../testing/virtual/disk.ts';
+import { SimDisk } from './sim-disk.ts';
+import { simEngine } from '../../../../testing/virtual/engine.ts';
+import { VirtualTime } from '../../../../testing/virtual/time.ts';
 
 interface Fixture {
   readonly time: VirtualTime;

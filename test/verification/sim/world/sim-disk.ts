@@ -1,10 +1,10 @@
 /** A virtual disk that also keeps a decoded image of its durable contents for the checks, and whose bits can flip. */
-import type { ByteString } from '../../../../server/lib/bytes.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { EngineOp } from '../../../../server/storage/engine/engine.js';
-import { type DiskBehavior, VirtualDisk } from '../../../../testing/virtual/disk.js';
-import type { VirtualTime } from '../../../../testing/virtual/time.js';
-import { DurableImage, type EntryDecoder } from '../checks/durable-image.js';
+import type { ByteString } from '../../../../server/lib/bytes.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { EngineOp } from '../../../../server/storage/engine/engine.ts';
+import { type DiskBehavior, VirtualDisk } from '../../../../testing/virtual/disk.ts';
+import type { VirtualTime } from '../../../../testing/virtual/time.ts';
+import { DurableImage, type EntryDecoder } from '../checks/durable-image.ts';
 
 export interface DiskEvents {
   /** Called after a sync has added `blocks` blocks to the durable `image`. */

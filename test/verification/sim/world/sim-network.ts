@@ -1,17 +1,17 @@
 /** The simulator's network between the members: it traces messages, and loses, duplicates, delays or replays them. */
-import { assertNever } from '../../../../common/assert.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { PeerMessage, StateCheck } from '../../../../server/node/ports.js';
-import { describeMessage } from '../../../server/raft/describe.js';
-import type { Message, NodeId } from '../../../../server/raft/types.js';
-import { encodeFrames, channelOf, messagesFrom } from '../../../../server/rpc/peer/peer-frames.js';
-import { chance, longTail, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import type { FaultCounts } from './fault-counts.js';
-import type { Incarnation } from './host.js';
-import type { FaultKind, Plan } from '../plan/plan-types.js';
-import type { Trace } from './trace.js';
-import { type Link, VirtualNetwork } from '../../../../testing/virtual/network.js';
-import type { VirtualTime } from '../../../../testing/virtual/time.js';
+import { assertNever } from '../../../../common/assert.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { PeerMessage, StateCheck } from '../../../../server/node/ports.ts';
+import { describeMessage } from '../../../server/raft/describe.ts';
+import type { Message, NodeId } from '../../../../server/raft/types.ts';
+import { encodeFrames, channelOf, messagesFrom } from '../../../../server/rpc/peer/peer-frames.ts';
+import { chance, longTail, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { FaultCounts } from './fault-counts.ts';
+import type { Incarnation } from './host.ts';
+import type { FaultKind, Plan } from '../plan/plan-types.ts';
+import type { Trace } from './trace.ts';
+import { type Link, VirtualNetwork } from '../../../../testing/virtual/network.ts';
+import type { VirtualTime } from '../../../../testing/virtual/time.ts';
 
 export interface NetworkDeps {
   readonly time: VirtualTime;

@@ -2,7 +2,7 @@
  * The trace of a run: always a hash, and optionally text lines. Events are hashed as numbers, so the text of a line is
  * built only if there is a reader.
  */
-import { UNITS_PER_MS, type VirtualTime } from '../../../../testing/virtual/time.js';
+import { UNITS_PER_MS, type VirtualTime } from '../../../../testing/virtual/time.ts';
 
 export class Trace {
   readonly #time: VirtualTime;

@@ -1,10 +1,10 @@
 /** A simulated administrator who changes users, roles and permissions at random times, through random members. */
-import type { Random } from '../../../../server/lib/random.js';
-import { AS_MEMBER } from '../../../../server/member/member.js';
-import type { AuthChange } from '../../../../server/state/model/command.js';
-import type { Permission, Right } from '../../../../server/state/model/auth-records.js';
-import { between, pick, streamOf } from '../../../../testing/virtual/draws.js';
-import type { World } from './world.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { AS_MEMBER } from '../../../../server/member/member.ts';
+import type { AuthChange } from '../../../../server/state/model/command.ts';
+import type { Permission, Right } from '../../../../server/state/model/auth-records.ts';
+import { between, pick, streamOf } from '../../../../testing/virtual/draws.ts';
+import type { World } from './world.ts';
 
 const EVERY_MS = [50, 300, 2_000] as const;
 const ROLES = ['r0', 'r1', 'r2'] as const;

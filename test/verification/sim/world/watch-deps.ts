@@ -1,8 +1,8 @@
 /**
  * The interface between simulated watch clients and a member: the requests and responses of one stream, as plain data.
  */
-import type { WatchOutput, WatchRefusal, WatchSpec } from '../../../../server/member/member.js';
-import type { Event } from '../../../../server/state/model/result.js';
+import type { WatchOutput, WatchRefusal, WatchSpec } from '../../../../server/member/member.ts';
+import type { Event } from '../../../../server/state/model/result.ts';
 
 export type SimWatchRequest =
   /** If `id` is 0n, the member assigns the watch ID. */

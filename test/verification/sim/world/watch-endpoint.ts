@@ -2,20 +2,20 @@
  * The watch API of a running member, as simulated clients use it. It checks that no response reveals an uncommitted
  * revision, that no stream buffers more than its limit, and that lagging watchers keep catching up.
  */
-import { MEMBER } from '../../../../server/state/model/caller.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { KvMember } from '../../../../server/member/kv-member.js';
-import type { StreamReader, WatchSource, WatchStream } from '../../../../server/member/member.js';
-import type { WatchLimits } from '../../../../server/watch/watch-limits.js';
-import type { Report } from '../checks/check-report.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { DirectWatch } from './direct-watch.js';
-import type { AnswerChecks } from '../checks/answers.js';
-import type { Trace } from './trace.js';
-import type { VirtualTime } from '../../../../testing/virtual/time.js';
-import { type Outlet, type ServedWatch, SimWatchStream } from './watch-stream.js';
-import type { WatchConnection, WatchListener, WatchTarget, SimWatchResponse, SimWatchOptions } from './watch-deps.js';
-import { GrpcWatch } from './grpc-watch.js';
+import { MEMBER } from '../../../../server/state/model/caller.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { KvMember } from '../../../../server/member/kv-member.ts';
+import type { StreamReader, WatchSource, WatchStream } from '../../../../server/member/member.ts';
+import type { WatchLimits } from '../../../../server/watch/watch-limits.ts';
+import type { Report } from '../checks/check-report.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import { DirectWatch } from './direct-watch.ts';
+import type { AnswerChecks } from '../checks/answers.ts';
+import type { Trace } from './trace.ts';
+import type { VirtualTime } from '../../../../testing/virtual/time.ts';
+import { type Outlet, type ServedWatch, SimWatchStream } from './watch-stream.ts';
+import type { WatchConnection, WatchListener, WatchTarget, SimWatchResponse, SimWatchOptions } from './watch-deps.ts';
+import { GrpcWatch } from './grpc-watch.ts';
 
 export interface WatchEndpointDeps {
   readonly id: bigint;

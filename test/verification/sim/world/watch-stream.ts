@@ -2,11 +2,11 @@
  * One simulated watch stream between a client and a member. Messages arrive with latency, in order and exactly once,
  * until the stream breaks. Then messages in flight are lost, and either end may be notified late or never.
  */
-import type { Random } from '../../../../server/lib/random.js';
-import { longTail } from '../../../../testing/virtual/draws.js';
-import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { UNITS_PER_MS, type VirtualTime } from '../../../../testing/virtual/time.js';
-import type { SimWatchRequest, WatchConnection, WatchListener, SimWatchResponse } from './watch-deps.js';
+import type { Random } from '../../../../server/lib/random.ts';
+import { longTail } from '../../../../testing/virtual/draws.ts';
+import type { SimProcess } from '../../../../testing/virtual/process.ts';
+import { UNITS_PER_MS, type VirtualTime } from '../../../../testing/virtual/time.ts';
+import type { SimWatchRequest, WatchConnection, WatchListener, SimWatchResponse } from './watch-deps.ts';
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;
 

@@ -1,21 +1,21 @@
 /** The interface between the simulated world and the workload, which sends requests and checks the responses. */
-import type { Caller } from '../../../../server/state/model/caller.js';
-import type { RightsChecks } from '../checks/rights.js';
-import type { Transport } from '../../../../client/transport/transport.js';
-import type { Clock, Timer } from '../../../../server/lib/clock.js';
-import type { Random } from '../../../../server/lib/random.js';
-import type { LeaseMember } from '../../../../server/member/lease-member.js';
-import type { Member } from '../../../../server/member/member.js';
-import type { QuorumClock } from '../../../../server/node/quorum-clock.js';
-import type { CronWrite } from '../../checkers/cron-record.js';
-import type { WatchHistory } from '../../checkers/watch-record.js';
-import type { GrantLife } from '../../checkers/grant-spec.js';
-import type { QueueState } from '../../checkers/grant-operation.js';
-import type { LeaseHistory } from '../../checkers/lease-checker.js';
-import type { LeaseLife } from '../../checkers/lease-life.js';
-import type { GrantTarget } from './grant-endpoint.js';
-import type { Plan } from '../plan/plan-types.js';
-import type { WatchTarget } from './watch-deps.js';
+import type { Caller } from '../../../../server/state/model/caller.ts';
+import type { RightsChecks } from '../checks/rights.ts';
+import type { Transport } from '../../../../client/transport/transport.ts';
+import type { Clock, Timer } from '../../../../server/lib/clock.ts';
+import type { Random } from '../../../../server/lib/random.ts';
+import type { LeaseMember } from '../../../../server/member/lease-member.ts';
+import type { Member } from '../../../../server/member/member.ts';
+import type { QuorumClock } from '../../../../server/node/quorum-clock.ts';
+import type { CronWrite } from '../../checkers/cron-record.ts';
+import type { WatchHistory } from '../../checkers/watch-record.ts';
+import type { GrantLife } from '../../checkers/grant-spec.ts';
+import type { QueueState } from '../../checkers/grant-operation.ts';
+import type { LeaseHistory } from '../../checkers/lease-checker.ts';
+import type { LeaseLife } from '../../checkers/lease-life.ts';
+import type { GrantTarget } from './grant-endpoint.ts';
+import type { Plan } from '../plan/plan-types.ts';
+import type { WatchTarget } from './watch-deps.ts';
 
 /** The true permissions according to the committed log. See ../checks/rights.ts. */
 export interface RightsRecords extends Pick<RightsChecks, 'now' | 'since' | 'counts'> {

@@ -77,8 +77,11 @@ export class Session {
   /** The length of the commit log at the first statement of the transaction. */
   snapshotAt: number | undefined;
   request: Request | undefined;
+  readonly name: string;
 
-  constructor(readonly name: string) {}
+  constructor(name: string) {
+    this.name = name;
+  }
 }
 
 export function isClaim(step: Step): step is Claim {
@@ -93,8 +96,11 @@ export class Model {
   readonly marks: Map<string, number> = new Map();
   /** The claims of committed transactions, in commit order. */
   readonly #log: Hold[] = [];
+  readonly sessions: readonly Session[];
 
-  constructor(readonly sessions: readonly Session[]) {}
+  constructor(sessions: readonly Session[]) {
+    this.sessions = sessions;
+  }
 
   send(session: Session, step: Step): void {
     if (isClaim(step) || step.kind === 'write') session.snapshotAt ??= this.#log.length;

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Pool, PoolClient } from 'pg';
-import { messageOf, propertyOf } from '../../../../../client/core/quorate-error.js';
-import { PgTransaction } from '../../../../../client/integrations/fence/postgres.js';
-import { seededRandom } from '../../../../../server/lib/random.js';
-import { Model, OK, Session, type Step } from './model.js';
-import { sqlOf, StepSource, TABLES } from './steps.js';
+import { messageOf, propertyOf } from '../../../../../client/core/quorate-error.ts';
+import { PgTransaction } from '../../../../../client/integrations/fence/postgres.ts';
+import { seededRandom } from '../../../../../server/lib/random.ts';
+import { Model, OK, Session, type Step } from './model.ts';
+import { sqlOf, StepSource, TABLES } from './steps.ts';
 
 export const SESSIONS = 4;
 const STEPS = 120;

@@ -1,6 +1,6 @@
 /** Draws the steps of the model test, and translates them to SQL. */
-import type { Random } from '../../../../../server/lib/random.js';
-import type { Claim, Model, Row, Session, Step, Write } from './model.js';
+import type { Random } from '../../../../../server/lib/random.ts';
+import type { Claim, Model, Row, Session, Step, Write } from './model.ts';
 
 /** The first fence is drawn most often, so that sessions meet. */
 const FENCES = ['account/1', 'account/1', 'account/1', 'account/10'];

@@ -1,11 +1,9 @@
 /** Installs the libraries of test/testdata/orms/package.json, which the checkout's `npm ci` omits. */
 import { execFile } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import { copyFile, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { cacheFolder, checkoutCache } from '../../../../harness/cached-folder.js';
-import { npmEnvironment, pack, unpackPackage } from '../../../../harness/package.js';
+import { installLocked, pack, unpackPackage } from '../../../../harness/package.ts';
 
 const run = promisify(execFile);
 export const fixtureFolder: string = resolve(import.meta.dirname, '../../../../testdata/orms');
@@ -14,19 +12,13 @@ export const INSTALL_TIMEOUT_MS = 600_000;
 
 /** Gives the empty folder `project` the packed `quorate` and the libraries, which are downloaded once per `npm ci`. */
 export async function installOrms(project: string): Promise<void> {
-  const lockfile = await readFile(join(fixtureFolder, 'package-lock.json'), 'utf8');
-  const place = join(checkoutCache, 'orms', createHash('sha256').update(lockfile).digest('hex'));
-  await cacheFolder(place, async (folder) => {
-    for (const file of ['package.json', 'package-lock.json'])
-      await copyFile(join(fixtureFolder, file), join(folder, file));
-    const args = ['ci', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund'];
-    await run('npm', args, { cwd: folder, env: npmEnvironment() });
-  });
+  const packages = await installLocked(fixtureFolder);
+  const { dependencies } = JSON.parse(await readFile(join(fixtureFolder, 'package.json'), 'utf8'));
   await unpackPackage(await pack(project), project);
-  for (const name of ['.bin', ...Object.keys(JSON.parse(lockfile).packages[''].dependencies)]) {
+  for (const name of ['.bin', ...Object.keys(dependencies)]) {
     const link = join(project, 'node_modules', name);
     await mkdir(dirname(link), { recursive: true });
-    await symlink(join(place, 'node_modules', name), link);
+    await symlink(join(packages, name), link);
   }
 }
 

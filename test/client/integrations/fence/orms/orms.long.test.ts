@@ -7,16 +7,16 @@ import { promisify } from 'node:util';
 import { type Pool as MysqlPool, createConnection, createPool } from 'mysql2/promise';
 import type { Pool, PoolClient } from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { isNightly } from '../../../../harness/seed.js';
-import { fenced, postgresFenceSql } from '../../../../../client/integrations/fence/index.js';
-import { useMembers } from '../../../../harness/etcd.js';
-import { needsLinux } from '../../../../harness/requirements.js';
-import { requireDatabase, useDatabase } from '../databases.js';
-import { openPool } from '../postgres-register.js';
-import { unheld } from '../two-holders.js';
-import { codeBlock, guide, sections } from './guide.js';
-import { INSTALL_TIMEOUT_MS, fixtureFolder, generatePrisma, installOrms } from './install.js';
-import { type Service, TTL_MS, startService, tsxFlags } from './service.js';
+import { isNightly } from '../../../../harness/seed.ts';
+import { fenced, postgresFenceSql } from '../../../../../client/integrations/fence/index.ts';
+import { useMembers } from '../../../../harness/etcd.ts';
+import { needsLinux } from '../../../../harness/requirements.ts';
+import { requireDatabase, useDatabase } from '../databases.ts';
+import { openPool } from '../postgres-register.ts';
+import { unheld } from '../two-holders.ts';
+import { codeBlock, guide, sections } from './guide.ts';
+import { INSTALL_TIMEOUT_MS, fixtureFolder, generatePrisma, installOrms } from './install.ts';
+import { type Service, TTL_MS, startService } from './service.ts';
 
 const LIBRARIES = ['drizzle', 'prisma', 'kysely', 'typeorm', 'postgresjs', 'knex'];
 const MAX_FAILOVER_MS = TTL_MS + (isNightly ? 10_000 : 60_000);
@@ -36,7 +36,7 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
   const write = (file: string, text: string) => writeFile(join(project, file), text);
   const run = (command: string, ...args: string[]) =>
     promisify(execFile)(command, args, { cwd: project, timeout: 120_000 });
-  const runProgram = (name: string) => run(process.execPath, ...tsxFlags, `${name}.ts`);
+  const runProgram = (name: string) => run(process.execPath, `${name}.ts`);
   const balances = async () =>
     (await pool.query('SELECT balance FROM accounts ORDER BY id')).rows.map((row) => row.balance);
   const programOf = (name: string) =>
@@ -73,7 +73,8 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
   });
 
   it('compiles the programs', async () => {
-    const compilerOptions = { module: 'nodenext', types: ['node'], noEmit: true, strict: true, skipLibCheck: true };
+    const checks = { noEmit: true, strict: true, skipLibCheck: true, allowImportingTsExtensions: true };
+    const compilerOptions = { module: 'nodenext', types: ['node'], ...checks };
     await write('tsconfig.json', JSON.stringify({ compilerOptions }));
     const tsc = resolve(import.meta.dirname, '../../../../../node_modules/.bin/tsc');
     expect(await run(tsc).catch((error: { stdout: string }) => error.stdout)).toEqual({ stdout: '', stderr: '' });
@@ -268,11 +269,9 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
     });
     const program = programOf('prisma').replace(/(new PrismaPg\(.*)\);/, "$1, { schema: 'shop' });");
     await write('schema.mts', program);
-    await expect(run(process.execPath, ...tsxFlags, 'schema.mts')).rejects.toThrow(
-      /function quorate_claim.* does not exist/,
-    );
+    await expect(run(process.execPath, 'schema.mts')).rejects.toThrow(/function quorate_claim.* does not exist/);
     await write('schema.mts', program.replace('quorate_claim', 'shop.quorate_claim'));
-    await run(process.execPath, ...tsxFlags, 'schema.mts');
+    await run(process.execPath, 'schema.mts');
     expect((await pool.query('SELECT balance FROM shop.accounts WHERE id = 1')).rows).toEqual([{ balance: 110 }]);
   });
 

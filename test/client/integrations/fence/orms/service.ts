@@ -2,12 +2,9 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 
 /** The TTL of the service's lock, and the idle timeout of its transactions. */
 export const TTL_MS = 3_000;
-/** The Node.js flags that run TypeScript outside the checkout. */
-export const tsxFlags: string[] = ['--import', createRequire(import.meta.url).resolve('tsx')];
 
 export interface Service {
   /** Returns `'resolved'`, the description of an error, or `{ crash }` with the output of a process that has exited. */
@@ -20,7 +17,7 @@ export interface Service {
 export async function startService(project: string, library: string, endpoint: string): Promise<Service> {
   const child = fork('service.ts', [library, endpoint, String(TTL_MS)], {
     cwd: project,
-    execArgv: tsxFlags,
+    execArgv: [],
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
   });
   let stderr = '';

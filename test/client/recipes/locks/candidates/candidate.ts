@@ -1,8 +1,8 @@
 /** A candidate process that campaigns forever, and reports the intervals in which the SDK confirmed its leadership. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect, isQuorateError, type Term } from '@quorate/client';
-import { monotonicMs } from '../../../../harness/monotonic.js';
-import type { CandidateConfig, FromCandidate } from './messages.js';
+import { connect, isQuorateError, type Term } from '../../../../../client/index.ts';
+import { monotonicMs } from '../../../../harness/monotonic.ts';
+import type { CandidateConfig, FromCandidate } from './messages.ts';
 
 const CHECK_MS = 5;
 const REPORT_MS = 50;

@@ -1,9 +1,9 @@
 /** Starts and controls the candidate processes, and collects their reports. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
-import { compileProgram } from '../../../compile-program.js';
-import type { Term } from './checker.js';
-import type { CandidateConfig, FromCandidate } from './messages.js';
+import { compileProgram } from '../../../compile-program.ts';
+import type { Term } from './checker.ts';
+import type { CandidateConfig, FromCandidate } from './messages.ts';
 
 export class Candidates {
   readonly #orders: readonly CandidateConfig[];

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { gapLimitMs, gapsOf, checkObservations, checkTerms, type Outage, type Term } from './checker.js';
+import { gapLimitMs, gapsOf, checkObservations, checkTerms, type Outage, type Term } from './checker.ts';
 
 const term = (token: number, from: number, to: number, candidate = `c${token}`): Term => ({
   token,

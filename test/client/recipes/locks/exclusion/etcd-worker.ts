@@ -3,11 +3,11 @@
  * sleeps briefly, writes the counter plus one, and releases the lock. It reports each cycle to the parent.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { seededRandom } from '../../../../../server/lib/random.js';
-import type { Cycle } from '../../../../verification/checkers/mutual-exclusion.js';
-import { type ExclusiveLock, type Held, type LockKind, NoLock } from './locks.js';
-import { FileCounter } from './file-counter.js';
-import type { FromWorker } from './messages.js';
+import { seededRandom } from '../../../../../server/lib/random.ts';
+import type { Cycle } from '../../../../verification/checkers/mutual-exclusion.ts';
+import { type ExclusiveLock, type Held, type LockKind, NoLock } from './locks.ts';
+import { FileCounter } from './file-counter.ts';
+import type { FromWorker } from './messages.ts';
 
 export interface WorkerOptions {
   readonly worker: number;
@@ -28,8 +28,8 @@ const restMsMax = 10;
 async function lockOf({ kind, endpoints, seed, worker }: WorkerOptions): Promise<ExclusiveLock> {
   const random = seededRandom(seed + worker);
   if (kind === 'none') return new NoLock();
-  if (kind === 'npm') return new (await import('./npm-lock.js')).NpmLock(endpoints, random);
-  return new (await import('./service-lock.js')).ServiceLock(endpoints, random);
+  if (kind === 'npm') return new (await import('./npm-lock.ts')).NpmLock(endpoints, random);
+  return new (await import('./service-lock.ts')).ServiceLock(endpoints, random);
 }
 
 const nowUs = (): number => Number(process.hrtime.bigint() / 1000n);

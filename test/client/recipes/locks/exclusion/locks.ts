@@ -1,6 +1,6 @@
 /** The interface of the lock implementations that the workers contend for. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Random } from '../../../../../server/lib/random.js';
+import type { Random } from '../../../../../server/lib/random.ts';
 
 export type LockKind = 'npm' | 'service' | 'none';
 

@@ -1,5 +1,5 @@
 /** The messages between a worker process and the test that injects its faults. */
-import type { Cycle } from '../../../../verification/checkers/mutual-exclusion.js';
+import type { Cycle } from '../../../../verification/checkers/mutual-exclusion.ts';
 
 export interface WorkerConfig {
   readonly name: string;

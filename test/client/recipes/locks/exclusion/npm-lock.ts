@@ -1,7 +1,7 @@
 /** A lock based on lock() of the etcd3 npm package, which fails instead of waiting, so contenders poll. */
 import { Etcd3, EtcdLockFailedError, type Lock } from 'etcd3';
-import type { Random } from '../../../../../server/lib/random.js';
-import { type ExclusiveLock, type Held, pause } from './locks.js';
+import type { Random } from '../../../../../server/lib/random.ts';
+import { type ExclusiveLock, type Held, pause } from './locks.ts';
 
 const callMs = 3_000;
 /** Maximum retry delay. Each failed attempt costs the cluster three writes. */

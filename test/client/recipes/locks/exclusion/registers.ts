@@ -5,8 +5,8 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { fenceRequests } from '@quorate/client/fence';
-import { QuorateError } from '@quorate/client';
+import { fenceRequests } from '../../../../../client/integrations/fence/index.ts';
+import { QuorateError } from '../../../../../client/index.ts';
 
 export const FENCED_NAME = 'register';
 

@@ -3,12 +3,12 @@
  * on another member with the same lease, which keeps its position in the queue.
  */
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
-import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import type { Random } from '../../../../../server/lib/random.js';
-import { callOn } from '../../../../server/rpc/call-on.js';
-import { type ExclusiveLock, type Held, pause } from './locks.js';
+import { KVDefinition, RangeRequest } from '../../../../../proto/gen/etcd/kv.ts';
+import { LeaseDefinition } from '../../../../../proto/gen/etcd/lease.ts';
+import { LockDefinition } from '../../../../../proto/gen/etcd/lock.ts';
+import type { Random } from '../../../../../server/lib/random.ts';
+import { callOn } from '../../../../server/rpc/call-on.ts';
+import { type ExclusiveLock, type Held, pause } from './locks.ts';
 
 const callMs = 3_000;
 /** Upper bound of a Lock call's random deadline. It is often shorter than the wait, to exercise retries. */

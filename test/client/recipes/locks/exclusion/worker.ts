@@ -4,10 +4,10 @@
  * own lease, so only the checks at the counters prevent lost updates.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect, type Grant, isQuorateError, put } from '@quorate/client';
-import { fencingHeader } from '@quorate/client/fence';
-import type { FromWorker, Register, WorkerConfig } from './messages.js';
-import { FENCED_NAME } from './registers.js';
+import { type Client, connect, type Grant, isQuorateError, put } from '../../../../../client/index.ts';
+import { fencingHeader } from '../../../../../client/integrations/fence/index.ts';
+import type { FromWorker, Register, WorkerConfig } from './messages.ts';
+import { FENCED_NAME } from './registers.ts';
 
 const LOCK = 'counters';
 const GUARDED_KEY = 'counter';

@@ -2,10 +2,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { compileProgram } from '../../../compile-program.js';
-import type { Cycle } from '../../../../verification/checkers/mutual-exclusion.js';
-import type { WorkerOptions } from './etcd-worker.js';
-import type { FromWorker, Register, WorkerConfig } from './messages.js';
+import { compileProgram } from '../../../compile-program.ts';
+import type { Cycle } from '../../../../verification/checkers/mutual-exclusion.ts';
+import type { WorkerOptions } from './etcd-worker.ts';
+import type { FromWorker, Register, WorkerConfig } from './messages.ts';
 
 /** The configuration that each worker program takes. */
 interface Programs {

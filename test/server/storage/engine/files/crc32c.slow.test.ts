@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.js';
+import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.ts';
 
 test("storedCrcOf returns LevelDB's masked CRC-32C for the standard test vector", () => {
   const crc = 0xe306_9283;

@@ -4,17 +4,17 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { everyKey } from '../../../../../server/storage/codec/keys.js';
-import { createEngine } from '../../../../../server/storage/choose-engine.js';
-import type { Engine, EngineOp } from '../../../../../server/storage/engine/engine.js';
-import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.js';
-import { readFailure } from '../../../../../server/storage/engine/files/corruption.js';
-import { WalSequence } from '../../../../../server/storage/engine/files/wal-sequence.js';
-import { readSyncMark } from '../../../../../server/storage/engine/files/sync-mark.js';
-import { drain } from '../../../engines/engine.contract.js';
-import { pick, streamOf } from '../../../../../testing/virtual/draws.js';
-import { ENGINES, failureOf, SYNC } from '../../member-kit.js';
-import { needsLinux } from '../../../../harness/requirements.js';
+import { everyKey } from '../../../../../server/storage/codec/keys.ts';
+import { createEngine } from '../../../../../server/storage/choose-engine.ts';
+import type { Engine, EngineOp } from '../../../../../server/storage/engine/engine.ts';
+import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.ts';
+import { readFailure } from '../../../../../server/storage/engine/files/corruption.ts';
+import { WalSequence } from '../../../../../server/storage/engine/files/wal-sequence.ts';
+import { readSyncMark } from '../../../../../server/storage/engine/files/sync-mark.ts';
+import { drain } from '../../../engines/engine.contract.ts';
+import { pick, streamOf } from '../../../../../testing/virtual/draws.ts';
+import { ENGINES, failureOf, SYNC } from '../../member-kit.ts';
+import { needsLinux } from '../../../../harness/requirements.ts';
 
 test('a failed read of a database file is reported as corruption for EIO, but not for EACCES', () => {
   const failure = (code: string): Error => Object.assign(new Error(code), { code });

@@ -3,16 +3,16 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { everyKey } from '../../../../../server/storage/codec/keys.js';
-import { createEngine } from '../../../../../server/storage/choose-engine.js';
-import type { Engine, EngineOp, KeyRange } from '../../../../../server/storage/engine/engine.js';
-import { FileWindow } from '../../../../../server/storage/engine/files/file-window.js';
-import { readIndex } from '../../../../../server/storage/engine/files/table-block.js';
-import { readFooter } from '../../../../../server/storage/engine/files/table-footer.js';
-import { drain } from '../../../engines/engine.contract.js';
-import { chance, pick, streamOf } from '../../../../../testing/virtual/draws.js';
-import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.js';
-import type { Random } from '../../../../../server/lib/random.js';
+import { everyKey } from '../../../../../server/storage/codec/keys.ts';
+import { createEngine } from '../../../../../server/storage/choose-engine.ts';
+import type { Engine, EngineOp, KeyRange } from '../../../../../server/storage/engine/engine.ts';
+import { FileWindow } from '../../../../../server/storage/engine/files/file-window.ts';
+import { readIndex } from '../../../../../server/storage/engine/files/table-block.ts';
+import { readFooter } from '../../../../../server/storage/engine/files/table-footer.ts';
+import { drain } from '../../../engines/engine.contract.ts';
+import { chance, pick, streamOf } from '../../../../../testing/virtual/draws.ts';
+import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.ts';
+import type { Random } from '../../../../../server/lib/random.ts';
 
 /** A range that starts at the last key of `drawBulk`, which is also the last key of a table. */
 const FROM_LAST_KEY = { ...everyKey, gte: Buffer.from([0x7a, 199]) };

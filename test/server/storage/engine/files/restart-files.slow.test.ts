@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { EngineFolder } from '../../../../../server/storage/engine/files/engine-folder.js';
-import { HeldStore } from '../../../../../server/storage/engine/files/held-store.js';
-import { LiveWal } from '../../../../../server/storage/engine/files/live-wal.js';
-import type { Manifest } from '../../../../../server/storage/engine/files/manifest.js';
-import { RestartFiles } from '../../../../../server/storage/engine/files/restart-files.js';
-import { SyncMark } from '../../../../../server/storage/engine/files/sync-mark.js';
+import { EngineFolder } from '../../../../../server/storage/engine/files/engine-folder.ts';
+import { HeldStore } from '../../../../../server/storage/engine/files/held-store.ts';
+import { LiveWal } from '../../../../../server/storage/engine/files/live-wal.ts';
+import type { Manifest } from '../../../../../server/storage/engine/files/manifest.ts';
+import { RestartFiles } from '../../../../../server/storage/engine/files/restart-files.ts';
+import { SyncMark } from '../../../../../server/storage/engine/files/sync-mark.ts';
 
 const EMPTY: Manifest = { tables: new Map(), firstWal: 3, lastSequence: 1, flushedSequence: 0, tornTail: undefined };
 const WITH_TABLE: Manifest = {

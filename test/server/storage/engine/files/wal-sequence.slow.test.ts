@@ -3,8 +3,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.js';
-import { WalSequence, repeatedOp } from '../../../../../server/storage/engine/files/wal-sequence.js';
+import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.ts';
+import { WalSequence, repeatedOp } from '../../../../../server/storage/engine/files/wal-sequence.ts';
 
 const BLOCK_BYTES = 32 * 1024;
 const HEADER_BYTES = 7;

@@ -1,4 +1,4 @@
-/** Unpacks all five packages outside the checkout, beside only their declared dependencies, and runs them. */
+/** Unpacks both packages outside the checkout, beside only their declared dependencies, and runs them. */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -6,12 +6,12 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { pack, packClient, unpackPackage } from '../harness/package.js';
+import { pack, packClient, unpackPackage } from '../harness/package.ts';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
 const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'));
-const project = await mkdtemp(join(tmpdir(), 'quorate-workspaces-'));
+const project = await mkdtemp(join(tmpdir(), 'quorate-packed-'));
 const modules = join(project, 'node_modules');
 
 const node = async (...args: readonly string[]): Promise<string> =>
@@ -19,15 +19,9 @@ const node = async (...args: readonly string[]): Promise<string> =>
 
 beforeAll(async () => {
   await unpackPackage(await pack(project), project);
-  await packClient(project);
-  const workspaces = ['proto', 'server', 'ctl'];
-  const flags = workspaces.map((name) => `--workspace=${name}`);
-  await run('npm', ['pack', '--silent', '--ignore-scripts', ...flags, '--pack-destination', project], { cwd: root });
-  for (const name of [...workspaces, 'client']) {
-    const target = join(modules, '@quorate', name);
-    await mkdir(target, { recursive: true });
-    await run('tar', ['-xzf', join(project, `quorate-${name}-${version}.tgz`), '-C', target, '--strip-components=1']);
-  }
+  const client = join(modules, '@quorate/client');
+  await mkdir(client, { recursive: true });
+  await run('tar', ['-xzf', await packClient(project), '-C', client, '--strip-components=1']);
   for (const peer of ['@nestjs', '@opentelemetry', '@types', 'fastify'])
     await symlink(join(root, 'node_modules', peer), join(modules, peer));
 });
@@ -37,35 +31,32 @@ describe('the installed packages', () => {
   it.each([
     ['quorate/dist/server/quorate.cjs', '--version'],
     ['quorate/dist/ctl/quoratectl.cjs', 'version'],
-    ['@quorate/server/dist/quorate.cjs', '--version'],
-    ['@quorate/ctl/dist/main.js', 'version'],
   ])('%s prints the version of its package', async (command, argument) => {
     expect(await node(join(modules, command), argument)).toContain(version);
   });
 
-  it('@quorate/ctl reads a key that @quorate/client wrote to @quorate/server', async () => {
+  it('quoratectl reads a key that @quorate/client wrote to quorate/server', async () => {
     const program = `
       import { execFile } from 'node:child_process';
       import { promisify } from 'node:util';
       import { connect } from '@quorate/client';
-      import { createConfig, startServer } from '@quorate/server';
+      import { createConfig, startServer } from 'quorate/server';
       const url = 'unix://' + process.cwd() + '/client.sock';
       const server = await startServer(
         createConfig({ 'data-dir': 'data', 'listen-client-urls': url, 'listen-peer-urls': 'http://127.0.0.1:0' }),
       );
       const client = await connect(url);
       await client.kv.put('key', 'stored');
-      const args = ['node_modules/@quorate/ctl/dist/main.js', 'get', 'key', '--endpoints', url];
+      const args = ['node_modules/quorate/dist/ctl/quoratectl.cjs', 'get', 'key', '--endpoints', url];
       console.log((await promisify(execFile)(process.execPath, args)).stdout);
       await client.close();
       await server.stop();`;
     expect(await node('--input-type=module', '--eval', program)).toBe('stored');
   });
 
-  it('@quorate/ctl locates the server executable in @quorate/server', async () => {
-    const file = './node_modules/@quorate/ctl/dist/commands/server-command.js';
-    const program = `import('${file}').then(({ serverCommand }) => console.log(serverCommand('')[1]))`;
-    expect(await node('--eval', program)).toContain('node_modules/@quorate/server/dist/quorate.cjs');
+  it('quoratectl runs the server of its own package for a restore', async () => {
+    const help = await node('node_modules/quorate/dist/ctl/quoratectl.cjs', 'backup', 'restore', '--help');
+    expect(help).toContain('quorate restore');
   });
 
   it.each(['dist', 'dist/cjs'])(
