@@ -22,7 +22,7 @@ const soakTests = isNightly ? [] : ['test/verification/soak/soak.long.test.ts'];
 
 /** The slow tests whose subject is a checker or another test tool. The gate omits them, so list no test of the product. */
 const TOOL_TESTS = [
-  'test/client/*/checker',
+  'test/client/**/*-checker',
   'test/harness/*',
   'test/integration/e2e/history-checks',
   'test/repo/ci-summary',

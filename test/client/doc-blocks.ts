@@ -34,7 +34,7 @@ export async function markdownFiles(folder: string = root): Promise<readonly str
  * - no comment: runs against Quorate and against etcd
  * - `<!-- docs: grants -->`: runs against Quorate only
  * - `<!-- docs: databases -->`: needs PostgreSQL, MariaDB or Redis
- * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.gate.long.test.ts
+ * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in integrations/packed.gate.long.test.ts
  * - `<!-- docs: orms -->`: needs an ORM, and runs in fence/orms
  * - `<!-- docs: payouts -->`: is code of examples/payouts, and runs in payouts-example.long.test.ts
  * - `<!-- docs: connectors -->`: is code of examples/connectors, and runs in the connectors-example tests

@@ -1,4 +1,7 @@
-/** One short test of each kind of disaster recovery. The long tests in this folder cover the variants. */
+/**
+ * One short test of each kind of disaster recovery.
+ * The long tests here, in test/server/bootstrap and in test/server/backup cover the variants.
+ */
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, vi } from 'vitest';

@@ -19,8 +19,8 @@ beforeAll(async () => {
   await unpackPackage(await pack(project), project);
   for (const file of ['shop-service.ts', 'shop-failover.ts'])
     await copyFile(join(root, 'examples', file), join(project, file));
-  await copyFile(join(import.meta.dirname, 'failover-services.cjs'), join(project, 'services.cjs'));
-  await copyFile(join(import.meta.dirname, 'service-helpers.cjs'), join(project, 'service-helpers.cjs'));
+  await copyFile(join(import.meta.dirname, 'exploration/failover-services.cjs'), join(project, 'services.cjs'));
+  await copyFile(join(import.meta.dirname, 'exploration/service-helpers.cjs'), join(project, 'service-helpers.cjs'));
 });
 afterAll(() => rm(project, { recursive: true, force: true }));
 

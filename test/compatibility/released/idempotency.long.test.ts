@@ -5,7 +5,7 @@ import { fastifyEtag } from '@fastify/etag';
 import { fastify, type FastifyInstance } from 'fastify';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as currentPlugin from '../../../client/integrations/fastify/index.ts';
-import { CARD, mask } from '../../client/integrations/frameworks/fastify-cases.ts';
+import { CARD, mask } from '../../client/integrations/fastify/fastify-cases.ts';
 import { requirePeer, useMembers } from '../../harness/etcd.ts';
 import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.ts';
 

@@ -1,7 +1,7 @@
 /** Runs partition workers of the previous release beside current ones, on virtual time. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { connect } from '../../../client/index.ts';
-import { startFleet } from '../../client/recipes/work-sets/fleet.ts';
+import { startFleet } from '../../client/recipes/sets/fleet.ts';
 import { needsHistory, releasedSdk } from './old-release.ts';
 
 describe.runIf(needsHistory())('partition workers of the current SDK and of the previous release', () => {

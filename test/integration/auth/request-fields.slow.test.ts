@@ -80,8 +80,7 @@ const VALUES: Readonly<Record<string, JsonValue>> = {
 };
 
 const NEEDS_KEEPALIVE = 'Only a keepalive stream binds leases. The reply shows that by its missing epoch.';
-const NEEDS_MONITOR =
-  'These members have no WorkMonitor: see stuck-work.slow.test.ts and queue-screen.slow.test.ts in test/console.';
+const NEEDS_MONITOR = 'These members have no WorkMonitor: see stuck-work.slow.test.ts and queue-screen.slow.test.ts.';
 
 /** Fields whose effect this test cannot see, and the reason. */
 const NOT_VISIBLE: Readonly<Record<string, string>> = {

@@ -13,7 +13,7 @@ import { openDataDirectory } from '../../../server/storage/data-dir/data-directo
 import type { Engine } from '../../../server/storage/engine/engine.ts';
 import type { MemberStore } from '../../../server/storage/member-store.ts';
 import { openMemberStore } from '../../../server/storage/open-member-store.ts';
-import { drain, expectCode } from '../engines/engine.contract.ts';
+import { drain, expectCode } from './engine/engine.contract.ts';
 import {
   applied,
   CLUSTER,

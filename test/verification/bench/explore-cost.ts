@@ -7,7 +7,9 @@ import { aligned } from './report.ts';
 const root = join(import.meta.dirname, '../../..');
 /** The first seeds have the most faults at steps. */
 const SEEDS = 20;
-const FILES = ['failover-services.cjs', 'reported-services.cjs'].map((name) => join(root, 'test/testing', name));
+const FILES = ['failover-services.cjs', 'reported-services.cjs'].map((name) =>
+  join(root, 'test/testing/exploration', name),
+);
 
 const PROGRAM = `
   import * as sdk from 'quorate';

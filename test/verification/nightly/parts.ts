@@ -34,11 +34,11 @@ const WORK_TESTS = [
 ];
 
 const FRAMEWORK_TESTS = [
-  'test/client/integrations/frameworks/nextjs.long.test.ts',
-  'test/client/integrations/frameworks/bundlers.long.test.ts',
+  'test/client/integrations/nextjs.long.test.ts',
+  'test/client/integrations/bundlers.long.test.ts',
 ];
 const RUNTIME_TEST = 'test/client/runtimes.long.test.ts';
-const ROCKSDB_TEST = 'test/server/engines/rocksdb-steps.long.test.ts';
+const ROCKSDB_TEST = 'test/server/storage/engine/rocksdb-steps.long.test.ts';
 
 export const PARTS: readonly Part[] = [
   {

@@ -18,9 +18,9 @@ import { needsNightly } from '../../../harness/requirements.ts';
 import { compileProgram } from '../../compile-program.ts';
 import { useDatabase } from '../../integrations/fence/databases.ts';
 import { openPool } from '../../integrations/fence/postgres-register.ts';
-import { HistoryRecorder } from '../../watches/history-recorder.ts';
-import { StoreHistory } from '../../watches/store-history.ts';
-import { WATCHED, Workload } from '../../watches/workload.ts';
+import { HistoryRecorder } from '../../api/watches/history-recorder.ts';
+import { StoreHistory } from '../../api/watches/store-history.ts';
+import { WATCHED, Workload } from '../../api/watches/workload.ts';
 import { CREATE_COPY, type Delivery, readCopy, readDeliveries } from './postgres-copy.ts';
 
 const KILLS = runs({ always: 0, nightly: 100 });

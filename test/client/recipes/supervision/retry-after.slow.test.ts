@@ -1,4 +1,4 @@
-/** `RetryAfterError` in jobs, cron runs, terms and batches. `work-sets/retry-after.slow.test.ts` has items and partitions. */
+/** `RetryAfterError` in jobs, cron runs, terms and batches. `sets/engine/retry-after.slow.test.ts` has items and partitions. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, type CronOptions, type Job, RetryAfterError } from '../../../../client/index.ts';

@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { EngineBinding } from '../../../../server/storage/engine/engine-binding.ts';
 import { EngineError, type KeyRange } from '../../../../server/storage/engine/engine.ts';
 import { GuardedEngine } from '../../../../server/storage/engine/guarded-engine.ts';
-import { expectCode, put } from '../../engines/engine.contract.ts';
+import { expectCode, put } from './engine.contract.ts';
 import { failureOf, SYNC } from '../member-kit.ts';
 
 const ALL: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };

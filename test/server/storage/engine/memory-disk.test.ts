@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { EngineError } from '../../../../server/storage/engine/engine.ts';
 import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.ts';
 import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
-import { contents, del, expectCode, put } from '../../engines/engine.contract.ts';
+import { contents, del, expectCode, put } from './engine.contract.ts';
 import { NO_SYNC, SYNC } from '../member-kit.ts';
 
 async function opened(engine: MemoryEngine): Promise<MemoryEngine> {

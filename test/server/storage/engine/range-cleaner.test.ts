@@ -4,7 +4,7 @@ import { everyKey } from '../../../../server/storage/codec/keys.ts';
 import type { KeyRange } from '../../../../server/storage/engine/engine.ts';
 import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
 import { RangeCleaner } from '../../../../server/storage/engine/range-cleaner.ts';
-import { drain } from '../../engines/engine.contract.ts';
+import { drain } from './engine.contract.ts';
 import { SYNC } from '../member-kit.ts';
 
 class CountingEngine extends MemoryEngine {

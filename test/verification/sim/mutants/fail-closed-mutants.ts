@@ -1,9 +1,9 @@
 /** Mutants of the checks that refuse a setting, request or command which would leave a member open or lose data. */
 import type { Mutant } from './mutant.ts';
 
-const UNSET_TEST = 'test/ctl/unset-variables.slow.test.ts';
-const PARSER_TEST = 'test/ctl/command-line.test.ts';
-const SUGGESTION_TEST = 'test/ctl/suggestion.slow.test.ts';
+const UNSET_TEST = 'test/ctl/arguments/unset-variables.slow.test.ts';
+const PARSER_TEST = 'test/ctl/arguments/command-line.test.ts';
+const SUGGESTION_TEST = 'test/ctl/output/suggestion.slow.test.ts';
 
 export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
   {
@@ -109,7 +109,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
       },
     ],
     test: {
-      file: 'test/integration/force-new-cluster.slow.test.ts',
+      file: 'test/server/bootstrap/force-new-cluster.slow.test.ts',
       title: 'raises a revision',
     },
   },
@@ -123,7 +123,10 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
         replace: 'await undefined;',
       },
     ],
-    test: { file: 'test/server/engines/deleted-files.slow.test.ts', title: 'when it is closed before the next check' },
+    test: {
+      file: 'test/server/storage/engine/deleted-files.slow.test.ts',
+      title: 'when it is closed before the next check',
+    },
   },
   {
     name: 'fail closed: refused open releases LOCK',
@@ -135,7 +138,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
         replace: 'opening.has(path)',
       },
     ],
-    test: { file: 'test/server/engines/lock-file.slow.test.ts', title: 'keeps its lock after refused opens' },
+    test: { file: 'test/server/storage/engine/lock-file.slow.test.ts', title: 'keeps its lock after refused opens' },
   },
   {
     name: 'fail closed: REST route ignores a part of the request',
@@ -147,7 +150,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
         replace: '',
       },
     ],
-    test: { file: 'test/server/http/request-check.slow.test.ts', title: 'with the headers' },
+    test: { file: 'test/server/http/rest/request-check.slow.test.ts', title: 'with the headers' },
   },
   {
     name: 'fail closed: gateway ignores a misspelled field',
@@ -159,7 +162,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
         replace: '',
       },
     ],
-    test: { file: 'test/server/http/gateway-json.slow.test.ts', title: 'with the misspelled field in' },
+    test: { file: 'test/server/http/gateway/gateway-json.slow.test.ts', title: 'with the misspelled field in' },
   },
   {
     name: 'fail closed: quoratectl parses leniently',
@@ -247,7 +250,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
     replacements: [
       { file: 'ctl/commands/backup.ts', find: "allowsStale: opts.has('allow-stale')", replace: 'allowsStale: true' },
     ],
-    test: { file: 'test/ctl/backup-source.slow.test.ts', title: 'save without a quorum exits with 4' },
+    test: { file: 'test/ctl/inspect/backup-source.slow.test.ts', title: 'save without a quorum exits with 4' },
   },
   {
     name: 'fail closed: quoratectl saves a world-readable backup',
@@ -259,7 +262,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
         replace: 'file.writeFile(chunk))), { access: { mode: 0o644, gid: -1 } });',
       },
     ],
-    test: { file: 'test/ctl/backup-file.slow.test.ts', title: 'writes a file with mode 0600' },
+    test: { file: 'test/ctl/inspect/backup-file.slow.test.ts', title: 'writes a file with mode 0600' },
   },
   {
     name: 'fail closed: replaced file keeps the mode of a leftover .part',
@@ -271,7 +274,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
         replace: "const file = await open(part, 'w', 0o600);",
       },
     ],
-    test: { file: 'test/common/replace-file.slow.test.ts', title: 'a replaced file has mode 0600' },
+    test: { file: 'test/common/platform/replace-file.slow.test.ts', title: 'a replaced file has mode 0600' },
   },
   {
     name: 'fail closed: quoratectl suggests unquoted control characters',

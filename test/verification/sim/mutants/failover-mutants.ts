@@ -7,8 +7,8 @@ const LINK = 'client/calls/failover/link.ts';
 const POLICY = 'client/core/connection-policy.ts';
 const MANAGER = 'client/calls/failover/connection-manager.ts';
 const RENEWALS = 'client/calls/stream/renewal-streams.ts';
-const BAD_MEMBER_TEST = 'test/client/failover/bad-member.long.test.ts';
-const MANAGER_TEST = 'test/client/failover/connection-manager.test.ts';
+const BAD_MEMBER_TEST = 'test/client/calls/failover/bad-member.long.test.ts';
+const MANAGER_TEST = 'test/client/calls/failover/connection-manager.test.ts';
 
 export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   {
@@ -195,7 +195,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   {
     name: 'failover waits for stale addresses before it retries a balancer',
     focus: failoverWith('crash', 'follower'),
-    test: { file: 'test/client/calls/own-cluster.slow.test.ts', title: 'when its cluster returns after' },
+    test: { file: 'test/client/calls/guard/own-cluster.slow.test.ts', title: 'when its cluster returns after' },
     hazard: 'A client works again many seconds after its cluster.',
     replacements: [{ file: POLICY, find: '(isRefusing && isVacant', replace: '(isRefusing && all.length < 0' }],
   },
@@ -232,7 +232,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   {
     name: 'failover herd: a stall extends the silence checks',
     focus: failoverWith('paused clients'),
-    test: { file: 'test/client/calls/link.test.ts', title: 'detects silence without extra delay' },
+    test: { file: 'test/client/calls/failover/link.test.ts', title: 'detects silence without extra delay' },
     hazard: 'An overloaded client leaves a frozen member too late to renew its leases.',
     replacements: [{ file: LINK, find: 'clock.now() + checkMs, 0)', replace: 'clock.now() + checkMs)' }],
   },

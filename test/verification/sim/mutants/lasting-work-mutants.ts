@@ -5,10 +5,10 @@ const SUPERVISE = 'client/recipes/supervision/supervise.ts';
 const FATE = 'client/core/callback-fate.ts';
 const UNFINISHED = 'client/recipes/supervision/unfinished-callbacks.ts';
 const NESTED = 'client/recipes/supervision/nested-locks.ts';
-const LIVENESS_TEST = 'test/client/recipes/liveness.slow.test.ts';
+const LIVENESS_TEST = 'test/client/recipes/supervision/liveness.slow.test.ts';
 const LASTING_TEST = 'test/client/recipes/lasting-work.slow.test.ts';
-const NESTJS_TEST = 'test/client/integrations/frameworks/nestjs.slow.test.ts';
-const PROGRESS_TEST = 'test/client/recipes/progress-timeout.slow.test.ts';
+const NESTJS_TEST = 'test/client/integrations/nestjs/nestjs.slow.test.ts';
+const PROGRESS_TEST = 'test/client/recipes/supervision/progress-timeout.slow.test.ts';
 
 export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
   {

@@ -9,7 +9,7 @@ const RELEASES = 'client/api/txn-releases.ts';
 export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
   {
     name: 'release op ignores a lost lock',
-    test: { file: 'test/server/state/grant/release-op.test.ts', title: 'the lock was already force-released' },
+    test: { file: 'test/server/state/txn/release-op.test.ts', title: 'the lock was already force-released' },
     hazard: 'A former holder writes after the lock has passed to another client.',
     replacements: [
       {

@@ -11,7 +11,7 @@ import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.t
 import { readFailure } from '../../../../../server/storage/engine/files/corruption.ts';
 import { WalSequence } from '../../../../../server/storage/engine/files/wal-sequence.ts';
 import { readSyncMark } from '../../../../../server/storage/engine/files/sync-mark.ts';
-import { drain } from '../../../engines/engine.contract.ts';
+import { drain } from '../engine.contract.ts';
 import { pick, streamOf } from '../../../../../testing/virtual/draws.ts';
 import { ENGINES, failureOf, SYNC } from '../../member-kit.ts';
 import { needsLinux } from '../../../../harness/requirements.ts';

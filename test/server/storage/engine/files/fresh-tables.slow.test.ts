@@ -9,7 +9,7 @@ import type { Engine, EngineOp, KeyRange } from '../../../../../server/storage/e
 import { FileWindow } from '../../../../../server/storage/engine/files/file-window.ts';
 import { readIndex } from '../../../../../server/storage/engine/files/table-block.ts';
 import { readFooter } from '../../../../../server/storage/engine/files/table-footer.ts';
-import { drain } from '../../../engines/engine.contract.ts';
+import { drain } from '../engine.contract.ts';
 import { chance, pick, streamOf } from '../../../../../testing/virtual/draws.ts';
 import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.ts';
 import type { Random } from '../../../../../server/lib/random.ts';

@@ -1,7 +1,0 @@
-import { expect, it } from 'vitest';
-import { recipes } from './recipes.ts';
-import { GATE_ROWS, runOutage } from './scenario.ts';
-
-it.each(GATE_ROWS)('every recipe only pauses in $fault for $ms ms, with $order returning', async (row) => {
-  expect(await runOutage(row, recipes)).toEqual([]);
-});

@@ -1,0 +1,152 @@
+/** The groups and the limit of a queue, in `quoratectl`, the console and the metrics. */
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { encodeConsumer, encodeJob } from '../../../common/recipes/queue.ts';
+import { requirePeer } from '../../harness/etcd.ts';
+import { hang, inBackground, startTimedMember, tablesOf } from '../timed-member.ts';
+
+const value = z.string();
+const name = 'shop/queue/hooks';
+const odd = "-it's/50%\n\x1b[2Jé";
+const stored = (id: string): Buffer => encodeJob({ id, failures: 0, losses: 0, payload: Buffer.from('""') });
+
+/** Stages the blocked groups `odd` and `a`, a group in its backoff, a running group, and one that waits for the limit. */
+async function stage() {
+  const member = await startTimedMember();
+  const queue = (await member.client('sender')).queue('hooks', { value });
+  const started: string[] = [];
+  const run = (job: { id: string; value: string }): Promise<never> => {
+    started.push(job.id);
+    return job.value === 'hang' ? hang() : Promise.reject(new Error(job.value));
+  };
+  const add = async (group: string, prefix: string, count: number, first: string): Promise<void> => {
+    for (let index = 0; index < count; index += 1)
+      await queue.add(index === 0 ? first : 'hang', { id: prefix + index, group });
+    await member.clock.advance(100);
+  };
+  const options = { attempts: 2, backoff: 600_000, concurrency: 4, globalConcurrency: 1 };
+  inBackground(queue.process(run, options));
+  await add(odd, 'odd', 3, 'bounce');
+  await add('a', 'a', 1, 'timeout');
+  await member.clock.advance(1_200_000);
+  await add('retrying', 'r', 2, 'busy');
+  await add('running', 'run', 5, 'hang');
+  await add('limited', 'l', 1, 'hang');
+  return { ...member, queue, started };
+}
+
+describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
+  it('are listed by depth, with the error of a blocking job and escaped names', async () => {
+    const { ctl, json, screen, findings, metrics } = await stage();
+    expect(await json('queues', 'show', name)).toMatchObject({
+      globalConcurrency: 1,
+      groups: {
+        count: 5,
+        blockedCount: 2,
+        blocked: [
+          { name: odd, waiting: 2, head: { id: 'odd0', reason: 'bounce', blocksGroup: true, payload: '"bounce"' } },
+          { name: 'a', waiting: 0, head: { id: 'a0', reason: 'timeout' } },
+        ],
+        deepest: [
+          { name: 'running', waiting: 4 },
+          { name: 'retrying', waiting: 1, head: { id: 'r0', state: 'delayed', dueAt: expect.any(String) } },
+        ],
+      },
+    });
+    const texts = [
+      ['queues', 'show', name],
+      ['queues', 'dead', name],
+      ['queues', 'find', name, 'odd1'],
+    ];
+    for (const args of [...texts, ['queues', 'group', '--', name, odd]])
+      expect((await ctl(...args)).output).toContain("-it's/50%\\n\\x1b[2Jé");
+    const [blocked, deepest] = tablesOf(await screen('queue', { name }));
+    expect(JSON.stringify(blocked)).toMatch(/Blocked groups.*odd0.*bounce.*retry-dead-letter.*cancel-group.*"typed"/);
+    expect(deepest).toMatchObject({ title: 'Deepest groups', rows: [{ id: 'running' }, { id: 'retrying' }] });
+    expect((await findings()).find(({ code }) => code === 'groups-blocked')).toMatchObject({
+      what: expect.stringContaining(`${JSON.stringify(odd)}: bounce; "a": timeout`),
+      items: [{ name: odd, failures: 2 }, { name: 'a' }],
+    });
+    const text = await metrics();
+    expect(text).toContain('quorate_work_stuck_items{problem="groups-blocked"} 2');
+    expect(text).toContain('quorate_work_jobs{state="ready"} 8');
+    expect(text).not.toContain('retrying');
+  });
+
+  it('explain why a job waits', async () => {
+    const { ctl, json, screen } = await stage();
+    for (const [id, group, state, reason] of [
+      ['odd2', odd, 'waiting', 'its group is blocked by the dead letter "odd0"'],
+      ['r1', 'retrying', 'waiting', 'behind a job of its group that waits for a retry'],
+      ['run4', 'running', 'waiting', 'behind an earlier job of its group'],
+      ['l0', 'limited', 'ready', 'the queue is at its limit (globalConcurrency 1)'],
+    ] as const) {
+      expect(await json('queues', 'find', name, id)).toMatchObject({ group, state, reason });
+      expect(JSON.stringify(await screen('queue', { name, search: id, group }))).toContain(JSON.stringify(reason));
+    }
+    for (const [group, id] of Object.entries({ a: 'a0', retrying: 'r0', running: 'run0', limited: 'l0' }))
+      expect(await json('queues', 'group', name, group)).toMatchObject({ head: { id } });
+    expect(tablesOf(await screen('queue', { name, group: odd }))[0]?.rows).toHaveLength(3);
+    const find = async (group: string) => (await ctl('queues', 'find', name, 'run4', '--group', group)).code;
+    expect([await find('running'), await find('a'), await find('')]).toEqual([0, 3, 2]);
+  });
+
+  it('continue after the blocking job is retried or discarded, and can be emptied one by one', async () => {
+    const { ctl, json, call, queue, started, clock, findings } = await stage();
+    const before = await queue.stats();
+    const cancel = async (group: string) => (await ctl('queues', 'cancel-group', name, group)).code;
+    expect([await cancel(''), await cancel('x'.repeat(257)), await cancel('run')]).toEqual([2, 2, 3]);
+    expect((await call('action/cancel-group', { name, group: '' })).status).toBe(400);
+    expect(await queue.stats()).toEqual(before);
+    await ctl('queues', 'retry', name, 'a0');
+    await ctl('queues', 'discard', name, 'odd0');
+    expect((await call('action/cancel-group', { name, group: 'limited' })).status).toBe(200);
+    started.length = 0;
+    expect(await json('queues', 'cancel-group', name, 'running')).toEqual({ group: 'running', canceled: 5 });
+    await clock.advance(1_000);
+    expect(started).toEqual(['a0', 'odd1']);
+    expect(await findings()).toEqual([]);
+  });
+
+  it('can be emptied only with write permission', async () => {
+    const member = await stage();
+    await member.enableAuth({ reader: ['read', 'shop/'], writer: ['readwrite', 'shop/'] });
+    for (const [user, status] of Object.entries({ reader: 403, writer: 200 })) {
+      const { call, screen } = await member.toolsOf(user);
+      expect(JSON.stringify(await screen('queue', { name })).includes('cancel-group')).toBe(user === 'writer');
+      expect((await call('action/cancel-group', { name, group: odd })).status).toBe(status);
+    }
+  });
+
+  it('without a consumer are a finding, and a backlog is a hint', async () => {
+    const { client, clock, json, findings, screen } = await startTimedMember();
+    const app = await client('app');
+    const queue = app.queue('hooks', { value });
+    await Promise.all(Array.from({ length: 1_001 }, (_, index) => queue.add('', { id: `j${index}`, group: "it's" })));
+    await clock.advance(90_000);
+    expect(await findings()).toMatchObject([
+      { code: 'no-consumer', what: expect.stringMatching(/1001 jobs/) },
+      { code: 'group-backlog', level: 'hint', advice: expect.stringContaining(`queues group ${name} 'it'\\''s'`) },
+    ]);
+    expect((await json('queues', 'find', name, 'j0')).reason).toBe('the queue has no consumer');
+    expect(JSON.stringify(await screen('queue', { name }))).toContain('["Consumers",{"text":"none"');
+  });
+});
+
+it.runIf(requirePeer('quorate'))(
+  'a job that is claimed ahead is marked, and adds nothing to the concurrency',
+  async () => {
+    const { client, json, screen } = await startTimedMember();
+    const { kv, lease: leases } = await client('app');
+    const lease = await leases.grant({ ttl: 900_000 });
+    const consumer = encodeConsumer({ name: 'app', concurrency: 1, stopping: false });
+    await kv.put(`queue/hooks/consumers/${lease.id}`, consumer, { lease });
+    await kv.put(`queue/hooks/active/${lease.id}/0000`, stored('running'));
+    await kv.put(`queue/hooks/active/${lease.id}/1000`, stored('ahead'));
+    await kv.put('queue/hooks/ready/1', stored('next'));
+    const { activeJobs, waitingJobs } = await json('queues', 'show', name);
+    expect(activeJobs.map((job: { isClaimedAhead?: true }) => job.isClaimedAhead)).toEqual([undefined, true]);
+    expect(waitingJobs).toMatchObject([{ reason: 'all consumers are busy (concurrency 1)' }]);
+    expect(JSON.stringify(await screen('queue', { name }))).toContain('may not have started');
+  },
+);
