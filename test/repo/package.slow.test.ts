@@ -27,3 +27,10 @@ test.each([
   const minimum = manifest.engines.node.replace('>=', '');
   expect([status, String(stderr)]).toEqual([2, `${command} needs Node.js ${minimum} or newer, and this is ${old}\n`]);
 });
+
+test('the built client names its OpenTelemetry scope after its package', () => {
+  const program = `
+    import { instrument } from 'quorate/otel';
+    await instrument({ tracerProvider: { getTracer: (name) => console.log(name) } });`;
+  expect(String(execFileSync(process.execPath, ['--input-type=module', '--eval', program]))).toBe('@quorate/client\n');
+});

@@ -44,7 +44,7 @@ async function start(options: TestClusterOptions = {}) {
 
 describe('schedule', () => {
   it('stores a rule or an interval, and returns the next due time', async () => {
-    const { cluster, queue, listed } = await start({ startsAt: new Date('2027-01-05T10:00:00Z') });
+    const { queue, listed } = await start({ startsAt: new Date('2027-01-05T10:00:00Z') });
     const tokyo = { rule: '0 9 * * *', timezone: 'Asia/Tokyo' };
     const [daily, interval] = [new Date('2027-01-06T00:00:00Z'), new Date('2027-01-05T10:30:00Z')];
     expect(await queue.schedule('acme', tokyo, 'a')).toEqual({ next: daily });
