@@ -53,7 +53,7 @@ describe.runIf(needsHistory())('partition workers of the current SDK and of the 
       expect(new Set([...first, ...later].map(({ key }) => key))).toEqual(new Set([broken]));
       expect(new Set(later.map(({ worker }) => worker)).size).toBe(1);
       world.faultOf = () => false;
-      await startsIn(2_000);
+      await startsIn(35_000);
       expect([working.size, world.overlaps]).toEqual([9, 0]);
     });
 

@@ -112,7 +112,9 @@ describe.each<[string, typeof whenHeld]>([
         await wait(held);
         await sleep(10);
       });
-      expect(cluster.timeline.join()).toMatch(/m1 restarts.*a has checked its lock at test.testing.outages/);
+      expect(cluster.timeline.join()).toMatch(
+        /m1 restarts.*a has checked its lock at test.testing.exploration.outages/,
+      );
     });
     expect(warnings).toEqual([]);
   });

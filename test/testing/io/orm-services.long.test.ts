@@ -65,7 +65,7 @@ describe.skipIf(!requireDatabase('postgres'))('explore', () => {
 
     it('finds the lost update of a claim in the wrong transaction', async () => {
       const { message } = await failureOf({ ...OPTIONS, seeds: 70 }, await scenarioOf('in an earlier transaction'));
-      expect(message).toMatch(/lost update[^]*the call at (the statement "|test\/testing\/orm-services)/);
+      expect(message).toMatch(/lost update[^]*the call at (the statement "|test\/testing\/io\/orm-services)/);
     });
   });
 });
