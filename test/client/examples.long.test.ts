@@ -1,7 +1,7 @@
 /** Runs several instances of each program in examples/, in a project that contains the packed package. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
@@ -9,6 +9,7 @@ import { connect } from '../../client/index.ts';
 import { until } from '../harness/cluster.ts';
 import { requirePeer, useMembers } from '../harness/etcd.ts';
 import { pack, unpackPackage } from '../harness/package.ts';
+import { startProcess } from '../harness/process.ts';
 import { isNightly } from '../harness/seed.ts';
 
 const root = resolve(import.meta.dirname, '../..');
@@ -220,5 +221,25 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
       ['b publishes the last order'],
     ]);
     expect(await client.kv.count({ prefix: 'app/outbox/' })).toBe(0);
+  });
+});
+
+describe.runIf(requirePeer('quorate'))('the commands of examples/README.md', () => {
+  const cluster = useMembers('quorate', 1);
+
+  it.for([
+    { example: 'migration-lock', output: 'serves schema 3' },
+    { example: 'nestjs-app', output: 'leads in term' },
+  ])('run $example in the checkout', async ({ example, output }, { onTestFinished }) => {
+    const readme = await readFile(join(root, 'examples/README.md'), 'utf8');
+    const [command] = new RegExp(`^(node|npx) .*examples/${example}.*`, 'm').exec(readme) ?? expect.unreachable();
+    const program = await startProcess({
+      command: 'bash',
+      args: ['-c', `cd "$0" && ${command.replace('node ', 'exec node ')}`, root],
+      logFile: join(project, `${example}.log`),
+      env: { QUORATE_ENDPOINTS: cluster().endpoints[0] },
+    });
+    onTestFinished(() => program.signal('SIGKILL'));
+    await expect.poll(() => program.logTail(100)).toContain(output);
   });
 });

@@ -186,7 +186,8 @@ export class Queue<Input, Output = Input> {
   /**
    * Adds a job, and returns its ID. `added` is false if the job was dropped because of a duplicate `id`.
    *
-   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE above 256 KiB.
+   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE above 256 KiB. The cluster's first `group` rejects with a
+   * retryable UNSUPPORTED while a member is down and the leader runs 0.11.0.
    */
   async add(
     job: Input,
