@@ -18,7 +18,7 @@ export function npmEnvironment(): NodeJS.ProcessEnv {
   return { ...process.env, NODE_EXTRA_CA_CERTS: REGISTRY_CA_CERTS ?? NODE_EXTRA_CA_CERTS };
 }
 
-/** Links the checkout's installed packages into `copy`, a copy of the sources. */
+/** Links the checkout's installed packages into the project `copy`. */
 export async function linkPackages(copy: string): Promise<void> {
   const [from, to] = [join(root, 'node_modules'), join(copy, 'node_modules')];
   await mkdir(to, { recursive: true });

@@ -1,13 +1,14 @@
 /** The code blocks and examples in the manual of the previous release compile and run against this build. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type DocBlock, markdownFiles, runnableBlocks } from '../../client/doc-blocks.ts';
 import { expectExamplesToRun } from '../../client/run-examples.ts';
 import { requirePeer, useMembers } from '../../harness/etcd.ts';
+import { linkPackages } from '../../harness/package.ts';
 import { needsHistory, releaseSources } from './old-release.ts';
 
 /**
@@ -54,10 +55,8 @@ async function completeBlocks(sources: string): Promise<Pick<DocBlock, 'name' | 
 async function createProject(sources: string): Promise<string> {
   const project = await mkdtemp(join(tmpdir(), 'quorate-documented-'));
   await cp(join(sources, 'examples'), join(project, 'examples'), { recursive: true });
-  await mkdir(join(project, 'node_modules'));
+  await linkPackages(project);
   await symlink(root, join(project, 'node_modules/quorate'));
-  for (const name of await readdir(join(root, 'node_modules')))
-    await symlink(join(root, 'node_modules', name), join(project, 'node_modules', name));
   const compilerOptions = {
     strict: true,
     noEmit: true,

@@ -8,6 +8,7 @@ import { transform } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../../client/index.ts';
 import { requirePeer, useMembers } from '../../../harness/etcd.ts';
+import { linkPackages } from '../../../harness/package.ts';
 import { runnableBlocks } from '../../doc-blocks.ts';
 import { requireDatabase, useDatabase } from './databases.ts';
 import { openPool } from './postgres-register.ts';
@@ -28,12 +29,11 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'redis')
 
     beforeAll(async () => {
       folder = await mkdtemp(join(tmpdir(), 'quorate-examples-'));
-      await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
+      await linkPackages(folder);
+      await symlink(root, join(folder, 'node_modules/quorate'));
       await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
       for (const { name, code } of blocks) {
         const text = code
-          // Import the client that this repository builds.
-          .replaceAll(/'quorate(\/fence)?'/g, "'@quorate/client$1'")
           .replaceAll('127.0.0.1:2379', cluster().endpoints[0] ?? '')
           .replaceAll('127.0.0.1:5432', `127.0.0.1:${postgres()}`)
 
