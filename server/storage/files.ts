@@ -27,7 +27,7 @@ export async function syncDirectoryEntries(folder: string): Promise<void> {
   if (process.platform !== 'win32') await syncPath(folder, 'r');
 }
 
-async function syncPath(path: string, flags: 'r' | 'r+'): Promise<void> {
+export async function syncPath(path: string, flags: 'r' | 'r+'): Promise<void> {
   const file = await open(path, flags);
   try {
     await file.sync();
