@@ -14,7 +14,7 @@ export class TestClusterError extends Error {
   override readonly name = 'TestClusterError';
   readonly code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED' | 'KILLED' | 'UNTESTED';
 
-  constructor(code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED' | 'KILLED' | 'UNTESTED', message: string) {
+  constructor(code: TestClusterError['code'], message: string) {
     super(message);
     this.code = code;
   }

@@ -13,6 +13,7 @@ import type { Engine, EngineIterator, EngineOp, KeyRange, Pause } from './engine
 import { formatAt, type StoreVersion } from './formats.ts';
 import type { MemberIdentity } from './data-dir/identity.ts';
 import * as keys from './codec/keys.ts';
+import { checkHardState } from './log/log-position.ts';
 import { scanLog } from './log-scan.ts';
 import { openBackupOf, type StateHost } from './etcd-snapshot/backup.ts';
 import { openBackupOfWrites } from './etcd-snapshot/backup-of-writes.ts';
@@ -363,10 +364,7 @@ export class EngineMemberStore implements MemberStore {
    * block cannot yield newer log entries together with an older vote.
    */
   #saveHardState(ops: EngineOp[], hardState: HardState = this.#hardState): void {
-    const { term, vote, commit } = this.#hardState;
-    assert(hardState.term >= term, 'the term must not decrease', { from: term, to: hardState.term });
-    assert(hardState.term > term || vote === 0n || hardState.vote === vote, 'a second vote in one term', { term });
-    assert(hardState.commit >= commit, 'the commit index must not decrease', { from: commit, to: hardState.commit });
+    checkHardState(this.#hardState, hardState);
     this.#hardState = hardState;
     ops.push(hardStateOp(hardState));
   }

@@ -62,13 +62,20 @@ export function decodeRecord<T>(decode: (payload: Buffer) => T, key: Buffer, rec
 /** A reused encode buffer for the records that are written with every request. */
 const writer = new ReusedWriter(() => new BinaryWriter());
 
-export function encodeHardState({ term, vote, commit }: HardState): Uint8Array {
-  const message: raftProto.HardState = { term: BigInt(term), vote, commit: BigInt(commit) };
+export function encodeHardState(hardState: HardState): Uint8Array {
+  const message = hardStateMessage(hardState);
   return writer.encodeBytes((to) => raftProto.HardState.encode(message, to));
 }
 
 export function decodeHardState(payload: Buffer): HardState {
-  const { term, vote, commit } = raftProto.HardState.decode(payload);
+  return hardStateFrom(raftProto.HardState.decode(payload));
+}
+
+export function hardStateMessage({ term, vote, commit }: HardState): raftProto.HardState {
+  return { term: BigInt(term), vote, commit: BigInt(commit) };
+}
+
+export function hardStateFrom({ term, vote, commit }: raftProto.HardState): HardState {
   return { term: safe(term), vote, commit: safe(commit) };
 }
 

@@ -45,7 +45,8 @@ export function positionAfter(before: LogPosition, batch: LogBatch): LogPosition
   return { hardState, metadata, lastIndex };
 }
 
-function checkHardState(before: HardState, { term, vote, commit }: HardState): void {
+/** Asserts that a hard state may follow `before`. */
+export function checkHardState(before: HardState, { term, vote, commit }: HardState): void {
   assert(term >= before.term, 'the term must not decrease', { from: before.term, to: term });
   assert(term > before.term || before.vote === 0n || vote === before.vote, 'a second vote in one term', { term });
   assert(commit >= before.commit, 'the commit index must not decrease', { from: before.commit, to: commit });

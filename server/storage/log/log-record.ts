@@ -5,13 +5,19 @@ import { safeInteger } from '../../lib/integers.ts';
 import { ReusedWriter } from '../../lib/reused-writer.ts';
 import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.ts';
 import type { Entry, HardState, LogIndex } from '../../raft/types.ts';
-import { type ActiveGeneration, snapshotMetaFrom, snapshotMetaMessage } from '../codec/codec.ts';
+import {
+  type ActiveGeneration,
+  hardStateFrom,
+  hardStateMessage,
+  snapshotMetaFrom,
+  snapshotMetaMessage,
+} from '../codec/codec.ts';
 import { decodeEntry, entrySize, writeEntry } from '../codec/entry-codec.ts';
 import type { MemberIdentity } from '../data-dir/identity.ts';
 import type { StoreVersion } from '../formats.ts';
 import { FRAME_HEADER_BYTES, frameBytes } from './segment-format.ts';
 
-/** What the log stores beside Raft's entries and hard state. */
+/** The store's identity, version, boot count and state generation, and the start of the log. */
 export interface LogMetadata extends MemberIdentity, StoreVersion, ActiveGeneration {
   readonly boot: number;
 }
@@ -48,7 +54,7 @@ export interface SizedRecord {
 export function sizeRecord({ sequence, hardState, lastIndex, entries, checkpoint }: LogRecord): SizedRecord {
   const message: logProto.LogRecord = {
     sequence: BigInt(sequence),
-    hardState: { term: BigInt(hardState.term), vote: hardState.vote, commit: BigInt(hardState.commit) },
+    hardState: hardStateMessage(hardState),
     lastIndex: BigInt(lastIndex),
     metadata: checkpoint && metadataMessage(checkpoint),
     entries: [],
@@ -76,7 +82,7 @@ export function decodeLogRecord(payload: Buffer): LogRecord {
   if (hardState === undefined) throw new RangeError('the hard state is missing');
   return {
     sequence: safeInteger(sequence),
-    hardState: { term: safeInteger(hardState.term), vote: hardState.vote, commit: safeInteger(hardState.commit) },
+    hardState: hardStateFrom(hardState),
     lastIndex: safeInteger(lastIndex),
     entries: entries.map((entry) => decodeEntry(entry)),
     checkpoint: metadata && checkpointFrom(metadata),

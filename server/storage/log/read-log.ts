@@ -12,7 +12,7 @@ export interface StoredLog {
   readonly hardState: HardState;
   /** The entries after `metadata.logStart`. */
   readonly entries: readonly Entry[];
-  /** What `SegmentLog.open` needs to continue the log. */
+  /** The segments and the write position, which `SegmentLog.open` needs to append. */
   readonly files: LogFiles;
 }
 

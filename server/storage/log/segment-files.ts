@@ -57,7 +57,7 @@ export class SegmentFiles {
 
   /**
    * Creates the next segment ahead of its use. A lack of space or of file descriptors is no failure yet: `take` then creates
-   * the file anew, so no record depends on the failed attempt.
+   * the file again, so no record depends on the failed attempt.
    */
   prepare(header: SegmentHeader): void {
     this.#run(async () => {

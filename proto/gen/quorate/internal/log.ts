@@ -29,7 +29,7 @@ export interface LogRecord {
   entries: Buffer[];
 }
 
-/** What the log stores beside Raft's entries and hard state. */
+/** The store's identity, version, boot count and state generation, and the start of the log. */
 export interface LogMetadata {
   /** The ID of the member's cluster. */
   clusterId: bigint;
