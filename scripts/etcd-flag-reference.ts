@@ -28,7 +28,6 @@ const QUORATE_ONLY: readonly OptionName[] = [
   'peer-service',
   'pressure-compaction',
   'small-revisions',
-  'storage-engine',
   'watch-progress-interval',
 ];
 

@@ -12,7 +12,7 @@ import { systemClock } from './lib/clock.ts';
 import { openLogger } from './host/pino-logger.ts';
 import { run, type HostProcess } from './run.ts';
 import { notifyReady } from './host/systemd.ts';
-import { deprioritizeCompaction, prioritizeMainThread } from './host/thread-priority.ts';
+import { prioritizeMainThread } from './host/thread-priority.ts';
 
 refuseOldNode('quorate');
 
@@ -69,7 +69,6 @@ async function serve(memberHost: HostProcess): Promise<ExitReason> {
     // Lower V8's optimization threshold only now: optimizing startup code, which runs briefly, would slow the start.
     optimizeEarly();
     tolerateFullHeap();
-    void deprioritizeCompaction();
     void notifyReady(host.environment, deps.logger);
     return server;
   });

@@ -1,5 +1,5 @@
 /**
- * Produces a backup in a worker thread that reads the engine's files directly. A 1 GB backup takes seconds of CPU time,
+ * Produces a backup in a worker thread. A 1 GB backup takes seconds of CPU time,
  * which would otherwise delay requests.
  */
 import { on } from 'node:events';
@@ -8,8 +8,8 @@ import type { BackupHead } from './worker.ts';
 import type { Logger } from '../lib/logger.ts';
 import { QuorateError } from '../lib/quorate-error.ts';
 import { EngineError } from '../storage/engine/engine.ts';
-import type { BackupSource } from '../storage/etcd-snapshot/backup.ts';
 import type { BackupReader } from '../storage/member-store.ts';
+import type { BackupSource } from '../storage/store-host.ts';
 
 /** The number of chunks that the worker produces ahead of the reader. */
 const AHEAD = 4;
@@ -24,7 +24,7 @@ export async function openThreadedBackup(
   onCorruption: (corruption: Error) => void = () => undefined,
 ): Promise<BackupReader | undefined> {
   const file = new URL('./worker.ts', import.meta.url);
-  const worker = new Worker(file, { workerData: source, execArgv: [] });
+  const worker = new Worker(file, { workerData: source, transferList: [source.port], execArgv: [] });
   worker.unref();
   const messages = on(worker, 'message');
   const next = async <T>(): Promise<T> => {

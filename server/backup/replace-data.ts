@@ -6,28 +6,22 @@
 import { existsSync } from 'node:fs';
 import { copyFile, mkdir, readdir, realpath, rename, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { ServerConfig } from '../config/config.ts';
 import { messageOf } from '../lib/quorate-error.ts';
-import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.ts';
-import { encodeNumber } from '../storage/codec/codec.ts';
-import { metaKey } from '../storage/codec/keys.ts';
-import { frameRecord } from '../storage/codec/record.ts';
-import {
-  ENGINES_ON_DISK,
-  IDENTITY_FILE,
-  identityFileIn,
-  openDataDirectory,
-} from '../storage/data-dir/data-directory.ts';
+import { readOldMetadata } from '../storage/conversion/old-log.ts';
+import { OldStore } from '../storage/conversion/old-store.ts';
+import { IDENTITY_FILE, identityFileIn, openDataDirectory } from '../storage/data-dir/data-directory.ts';
 import { readIdentity, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.ts';
-import { type Engine, EngineError, type EngineName } from '../storage/engine/engine.ts';
+import { LOG_FOLDER, refuseLocked, STORE_FOLDERS, whileLocked } from '../storage/data-dir/store-folders.ts';
 import { ifExists, syncDirectoryEntries, syncFolder } from '../storage/files.ts';
+import { diskLogFolder } from '../storage/log/disk-log-folder.ts';
+import { readLog } from '../storage/log/read-log.ts';
 import { DataDirectoryError, type DataDirectoryErrorCode } from '../storage/storage-errors.ts';
 
 /** Errors of a directory that holds data without a usable identity file. Such a directory can be replaced. */
 const CORRUPT: readonly DataDirectoryErrorCode[] = ['IDENTITY_MISSING', 'IDENTITY_UNREADABLE', 'FORMAT_UNKNOWN'];
 
 /** The identity of a directory that waits for restored data. Only its phase has an effect. */
-const UNFINISHED: Omit<StoredIdentity, 'engine'> = {
+const UNFINISHED: StoredIdentity = {
   clusterId: 0n,
   memberId: 0n,
   phase: 'restoring',
@@ -47,28 +41,27 @@ export interface Replaced<T> {
  * Rejects with EngineError LOCKED if a member or another restore uses the directory.
  */
 export async function replaceData<T>(
-  { dataDir, storageEngine }: Pick<ServerConfig, 'dataDir' | 'storageEngine'>,
+  dataDir: string,
   restoreInto: (directory: string) => Promise<T>,
 ): Promise<Replaced<T>> {
-  const { engine } = chooseEngine(storageEngine, undefined, thisHost());
   const phase = await phaseOf(dataDir);
   const path = await realpath(dataDir);
   const staging = `${path}.restoring`;
   const former = `${path}.before-restore`;
   const holdsData = phase === 'ready' || phase === 'corrupt';
-  await whileLocked(path, async () => (holdsData ? undefined : markUnfinished(path, engine)));
+  await whileLocked(path, async () => (holdsData ? undefined : markUnfinished(path)));
   await createStaging(path, staging);
   try {
     const result = await restoreInto(staging);
     let isDisposable = false;
     // A member may have started during the restore, so check the locks and the phase again.
-    await whileLocked(path, async (engines) => {
+    await whileLocked(path, async () => {
       // Without these checks, a second run after an interrupted or a finished swap would delete the former data.
       if ((await phaseOf(path)) === 'restoring') return;
-      isDisposable = existsSync(former) && (await isUnusedRestore(engines));
-      await (isDisposable ? markUnfinished(path, engine) : beginSwap(path, former, engine));
+      isDisposable = existsSync(former) && (await isUnusedRestore(path));
+      await (isDisposable ? markUnfinished(path) : beginSwap(path, former));
     });
-    if (isDisposable) await removeEngines(path);
+    if (isDisposable) await removeStore(path);
     await moveOut(path, former);
     await moveIn(staging, path);
     return { result, formerData: existsSync(former) ? former : undefined };
@@ -87,37 +80,24 @@ async function phaseOf(dataDir: string): Promise<StoredIdentity['phase'] | 'corr
   }
 }
 
-function markUnfinished(path: string, engine: EngineName): Promise<void> {
-  return writeIdentity(identityFileIn(path), { ...UNFINISHED, engine });
-}
-
-/** Runs `work` while holding the locks of the directory's engines. Corrupt engine files are no obstacle. */
-async function whileLocked(path: string, work: (engines: readonly Engine[]) => Promise<void>): Promise<void> {
-  const engines: Engine[] = ENGINES_ON_DISK.filter((name) => existsSync(join(path, name))).map((name) =>
-    createEngine(chooseEngine(name, name, thisHost()).engine, join(path, name)),
-  );
-  try {
-    for (const engine of engines) {
-      await engine.open().catch((error: unknown) => {
-        if (error instanceof EngineError && error.code === 'LOCKED') throw error;
-      });
-    }
-    await work(engines);
-  } finally {
-    for (const engine of engines) await engine.close();
-  }
+function markUnfinished(path: string): Promise<void> {
+  return writeIdentity(identityFileIn(path), UNFINISHED);
 }
 
 /** Whether the data is the result of a restore from which no member has started. Unreadable data counts as used. */
-async function isUnusedRestore(engines: readonly Engine[]): Promise<boolean> {
-  const zero = frameRecord(metaKey.boot, encodeNumber(0));
-  const boots = await Promise.allSettled(engines.map(async (engine) => engine.get(metaKey.boot)));
-  return boots.length > 0 && boots.every((boot) => boot.status === 'fulfilled' && boot.value?.equals(zero) === true);
+async function isUnusedRestore(path: string): Promise<boolean> {
+  try {
+    const engine = (await readIdentity(identityFileIn(path)))?.oldEngine;
+    if (engine !== undefined) return (await readOldMetadata(await OldStore.open(path, engine))).boot === 0;
+    return (await readLog(diskLogFolder(join(path, LOG_FOLDER)))).metadata.boot === 0;
+  } catch {
+    return false;
+  }
 }
 
 /** Creates the directory inside `path` and moves it to `staging`, which proves that the swap can rename files. */
 async function createStaging(path: string, staging: string): Promise<void> {
-  await whileLocked(staging, async () => undefined);
+  await refuseLocked(staging);
   await rm(staging, { recursive: true, force: true });
   const inside = join(path, '.restoring');
   await mkdir(inside, { recursive: true, mode: 0o700 });
@@ -131,13 +111,13 @@ async function createStaging(path: string, staging: string): Promise<void> {
 }
 
 /** Replaces `former` with a directory that holds a copy of the identity file, and then overwrites the original. */
-async function beginSwap(path: string, former: string, engine: EngineName): Promise<void> {
+async function beginSwap(path: string, former: string): Promise<void> {
   await rm(former, { recursive: true, force: true });
   await mkdir(former, { mode: 0o700 });
   await ifExists(copyFile(join(path, IDENTITY_FILE), join(former, IDENTITY_FILE)));
   await syncFolder(former);
   await syncDirectoryEntries(dirname(former));
-  await markUnfinished(path, engine);
+  await markUnfinished(path);
 }
 
 /** Moves everything but the identity file to `former`, without overwriting what an interrupted swap has moved there. */
@@ -149,12 +129,12 @@ async function moveOut(path: string, former: string): Promise<void> {
     await syncDirectoryEntries(former);
     await syncDirectoryEntries(dirname(former));
   }
-  // Any engine files that remain were left by an unfinished restore.
-  await removeEngines(path);
+  // Any files of a store that remain were left by an unfinished restore.
+  await removeStore(path);
 }
 
-async function removeEngines(path: string): Promise<void> {
-  for (const name of ENGINES_ON_DISK) await rm(join(path, name), { recursive: true, force: true });
+async function removeStore(path: string): Promise<void> {
+  for (const name of STORE_FOLDERS) await rm(join(path, name), { recursive: true, force: true });
 }
 
 /** Moves the restored data into place. The identity file goes last, because it allows a member to start. */

@@ -2,7 +2,7 @@
  * Restores a backup into a member's data directory. If the restore runs on several members, only one copy is used: the
  * others are discarded at the first start (bootstrap/restored-cluster.ts), so the members' states cannot differ.
  */
-import { type FileHandle, rm } from 'node:fs/promises';
+import type { FileHandle } from 'node:fs/promises';
 import { successorId } from '../../common/cluster-lineage.ts';
 import { randomId } from '../rpc/admin/random-id.ts';
 import type { ServerConfig } from '../config/config.ts';
@@ -12,10 +12,11 @@ import { nodeSecrets } from '../secrets/node-secrets.ts';
 import { LeasedKeys } from '../state/lease/leased-keys.ts';
 import { LAST_RESERVED } from '../state/model/caller.ts';
 import type { MemberRecord } from '../state/model/result.ts';
-import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.ts';
 import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.ts';
 import { openDataDirectory } from '../storage/data-dir/data-directory.ts';
-import { hexId, type MemberIdentity, readIdentity } from '../storage/data-dir/identity.ts';
+import { diskStore } from '../storage/data-dir/disk-store.ts';
+import { hexId, type MemberIdentity } from '../storage/data-dir/identity.ts';
+import { deleteFolders, refuseLocked } from '../storage/data-dir/store-folders.ts';
 import { clusterIdOfBackup } from '../storage/etcd-snapshot/backup.ts';
 import { openBackupFile } from '../storage/etcd-snapshot/backup-file.ts';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.ts';
@@ -43,7 +44,7 @@ type Inspection = Pick<RestoreJob, 'config' | 'bumpRevision'> & Pick<RestoreMemb
 export async function restoreBackup(job: RestoreJob): Promise<readonly string[]> {
   if (!job.replaces) return restoreTo(job.config.dataDir, job);
   await refuseRunningPeers(job.config);
-  const { result, formerData } = await replaceData(job.config, (staging) => restoreTo(staging, job));
+  const { result, formerData } = await replaceData(job.config.dataDir, (staging) => restoreTo(staging, job));
   return formerData === undefined ? result : [...result, `the former data is in ${formerData}`];
 }
 
@@ -55,9 +56,6 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
     const { config, bumpRevision, verify }: Inspection = (await job.inspect?.(backup)) ?? job;
     const pendingRestore = pendingRestoreOf({ ...job, config, bumpRevision }, backup);
     const directory = await openDataDirectory(path);
-    const made = await readIdentity(directory.identityFile);
-    const { engine: name } = chooseEngine(config.storageEngine, made?.engine, thisHost());
-    const location = directory.engineLocation(name);
     const source = clusterIdOfBackup(backup);
     const clusterId = source === undefined ? randomId() : successorId(source, 'restored', randomId());
     const identity = { clusterId, memberId: randomId() };
@@ -65,10 +63,11 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
     const heap = new HeapEstimate();
     const wait = new HolderWait();
     const restored = await restoreMember({
-      newEngine: () => createEngine(name, location, { isBulkLoad: true }),
+      newDisk: () => diskStore(directory.path),
+      refuseLocked: () => refuseLocked(directory.path),
       identityFile: directory.identityFile,
       identity,
-      clear: () => rm(location, { recursive: true, force: true }),
+      clear: () => deleteFolders(directory.path),
       backup,
       onWrite: (write) => {
         heap.add(write);

@@ -3,13 +3,11 @@
  * until everything is durable, so that no member starts from a partial restore.
  */
 import type { MemberRecord, StateWrite } from '../state/model/result.ts';
-import { stateOp } from '../storage/codec/record-ops.ts';
-import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.ts';
-import { bytesOfOp } from '../storage/engine/slices.ts';
-import { WritePipeline } from '../storage/engine/write-pipeline.ts';
+import { appliedOp, stateOp } from '../storage/codec/record-ops.ts';
+import { type Engine, EngineError } from '../storage/engine/engine.ts';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.ts';
 import { type RestoredState, type RestoreOptions, restoreState } from '../storage/etcd-snapshot/restored-state.ts';
-import { SEEDED_LOG_START, FIRST_GENERATION, firstRecords, memberWrite } from '../storage/first-state.ts';
+import { SEEDED_LOG_START, FIRST_GENERATION, firstLog, memberWrite } from '../storage/first-state.ts';
 import {
   hexId,
   type IdentityFile,
@@ -20,24 +18,24 @@ import {
   writeIdentity,
 } from '../storage/data-dir/identity.ts';
 import { DataDirectoryError } from '../storage/storage-errors.ts';
+import { startLog, type StoreDisk } from '../storage/store-disk.ts';
 import { restoreGrant } from './restored-locks.ts';
 
 /** The lowest feature level of a restored cluster. It covers the members and users of any backup, also of etcd's. */
 const RESTORED_LEVEL_MIN = 4;
 
-/** Size of a write batch. With smaller batches, the engine and this process wait for each other more often. */
-const BATCH_BYTES = 4 * 1024 * 1024;
-
 export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex' | 'restoreGrant'> {
   readonly backup: BoltReader;
-  /** Creates an unopened engine for the data directory. Closing that engine makes all of its writes durable. */
-  readonly newEngine: () => Engine;
+  /** Returns the store of the data directory, unopened. */
+  readonly newDisk: () => StoreDisk;
+  /** Rejects with EngineError LOCKED while a member or another restore uses the data directory. */
+  readonly refuseLocked: () => Promise<void>;
   readonly identityFile: IdentityFile;
   /** The ids of the new cluster and its first member. */
   readonly identity: MemberIdentity;
   /** The restored member, and the former members that will rejoin with empty data directories. */
   readonly members: readonly MemberRecord[];
-  /** Deletes the engine's files, including those left by a failed attempt. */
+  /** Deletes the store's files, including those left by a failed attempt. */
   readonly clear: () => Promise<void>;
   /** The record for the first start, which founds or joins the restored cluster. */
   readonly pendingRestore: PendingRestore;
@@ -52,12 +50,13 @@ export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex' 
  * start there until a restore succeeds.
  */
 export async function restoreMember(options: RestoreMemberOptions): Promise<RestoredState> {
-  const { newEngine, identity, clear, pendingRestore, verify } = options;
+  const { newDisk, identity, clear, pendingRestore, verify } = options;
   const begun = await beginRestore(options);
   let restored: RestoredState;
   try {
-    restored = await withEngine(newEngine(), (engine) => restoreInto(engine, options));
-    if (verify !== undefined) await withEngine(newEngine(), verify);
+    const disk = newDisk();
+    restored = await withEngine(disk.engine, false, () => restoreInto(disk, options));
+    if (verify !== undefined) await withEngine(newDisk().engine, true, verify);
   } catch (error: unknown) {
     if (!isLocked(error)) await clear();
     throw error;
@@ -68,7 +67,7 @@ export async function restoreMember(options: RestoreMemberOptions): Promise<Rest
 }
 
 async function beginRestore({
-  newEngine,
+  refuseLocked,
   identityFile,
   identity,
   clear,
@@ -83,11 +82,9 @@ async function beginRestore({
         : 'the data directory holds an earlier restore that has never served: stop the member and empty the directory';
     throw new DataDirectoryError('IN_USE', message);
   }
-  const engine = newEngine();
-  await assertFree(engine);
+  await refuseLocked();
   const begun = {
     ...identity,
-    engine: engine.name,
     bootstrapDisks: new Map(),
     isAlone: false,
     phase: 'restoring',
@@ -105,15 +102,12 @@ async function finishRestore({ identityFile }: RestoreMemberOptions, finished: S
   await writeIdentity(identityFile, finished);
 }
 
-async function withEngine<T>(engine: Engine, work: (engine: Engine) => Promise<T>): Promise<T> {
-  await engine.open();
+async function withEngine<T>(engine: Engine, isReadOnly: boolean, work: (engine: Engine) => Promise<T>): Promise<T> {
+  await engine.open({ isReadOnly });
   try {
-    const result = await work(engine);
+    return await work(engine);
+  } finally {
     await engine.close();
-    return result;
-  } catch (error: unknown) {
-    await engine.close().catch(() => undefined);
-    throw error;
   }
 }
 
@@ -121,47 +115,25 @@ function isLocked(error: unknown): boolean {
   return error instanceof EngineError && error.code === 'LOCKED';
 }
 
-/**
- * Opens and closes the engine to test its directory lock. Rejects with LOCKED while another restore holds it. Other
- * open errors are ignored, because a failed restore may have left corrupt files.
- */
-async function assertFree(engine: Engine): Promise<void> {
-  try {
-    await engine.open();
-  } catch (error: unknown) {
-    if (isLocked(error)) throw error;
-  }
-  await engine.close();
-}
-
-async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promise<RestoredState> {
-  const { backup, identity, members } = options;
+async function restoreInto(disk: StoreDisk, options: RestoreMemberOptions): Promise<RestoredState> {
+  const { engine } = disk;
+  const { backup, identity, members, onWrite } = options;
   const startIndex = SEEDED_LOG_START.index;
-  const pipeline = new WritePipeline(engine, 1);
-  const batch: EngineOp[] = [];
-  let bytes = 0;
-  const restored = await restoreState(backup, { ...options, startIndex, restoreGrant }, async (writes) => {
-    for (const write of writes) {
-      options.onWrite?.(write);
-      const op = stateOp(FIRST_GENERATION, write);
-      batch.push(op);
-      bytes += bytesOfOp(op);
-    }
-    if (bytes < BATCH_BYTES) return;
-    bytes = 0;
-    await pipeline.write(batch.splice(0));
+  const restored = await restoreState(backup, { ...options, startIndex, restoreGrant }, (writes) => {
+    if (onWrite !== undefined) for (const write of writes) onWrite(write);
+    return engine.write(writes.map((write) => stateOp(FIRST_GENERATION, write)));
   });
-  await pipeline.write(batch);
-  await pipeline.end();
   const conf = { voters: [identity.memberId], learners: [] };
   const level = Math.max(restored.level, RESTORED_LEVEL_MIN);
   const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level };
   const head = members.map(memberWrite);
   const { compactedRevision } = restored;
   if (compactedRevision > 0) head.push({ kind: 'compacted', revision: compactedRevision });
-  // Write the metadata and member records separately, because their keys sort before the key history. A table file with
-  // both would overlap the other table files, and the engine would compact them all at the first start.
-  const ops = head.map((write) => stateOp(FIRST_GENERATION, write));
-  await engine.write([...firstRecords(identity, applied), ...ops], { sync: true });
+  // These keys sort before the key history. A table file with both would overlap the other table files, and the engine
+  // would compact them all at the first start.
+  await engine.flush();
+  await engine.write([appliedOp(FIRST_GENERATION, applied), ...head.map((write) => stateOp(FIRST_GENERATION, write))]);
+  await engine.flush();
+  await startLog(disk, firstLog(identity, applied));
   return restored;
 }

@@ -1,40 +1,33 @@
 /**
  * The backup worker thread. It first posts a BackupHead, then one chunk for each message that it receives, then
- * undefined. Each received message is a buffer to reuse. The thread ends with an error if it cannot read the engine's
- * files.
+ * undefined. Each received message is a buffer to reuse. It reads the state from the engine's thread.
  */
 import { on } from 'node:events';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../common/assert.ts';
-import { stateRange } from '../storage/codec/keys.ts';
-import { EngineError } from '../storage/engine/engine.ts';
-import { openLiveFiles } from '../storage/engine/files/live-files.ts';
-import { loadedValue } from '../storage/engine/rocksdb-values.ts';
-import { type BackupSource, openBackup } from '../storage/etcd-snapshot/backup.ts';
+import { sharedIterators } from '../storage/engine/rocksdb/calls.ts';
+import { BACKUP_PASSES, openBackup } from '../storage/etcd-snapshot/backup.ts';
 import type { BackupReader } from '../storage/member-store.ts';
+import { isCorruption } from '../storage/storage-errors.ts';
+import type { BackupSource } from '../storage/store-host.ts';
 import { deprioritizeThread } from '../host/thread-priority.ts';
 
 export type BackupHead =
   | Pick<BackupReader, 'revision' | 'bytes'>
-  /** A table file failed its checksum, which the engine itself would not report. */
+  /** A table file or a record has failed its checksum. */
   | { readonly corruption: string };
 
-async function run({ engine, location, generation, clusterId }: BackupSource, port: MessagePort): Promise<void> {
+async function run({ port: enginePort, clusterId }: BackupSource, port: MessagePort): Promise<void> {
   deprioritizeThread();
   const requests = on(port, 'message');
-  const iterators = await openLiveFiles({
-    path: location,
-    range: stateRange(generation),
-    readers: 2,
-    loadedValue: engine === 'rocksdb' ? loadedValue : (stored) => stored,
-  });
+  const iterators = sharedIterators(enginePort, BACKUP_PASSES);
   const spare: Buffer[] = [];
   const post = (head: BackupHead): void => port.postMessage(head);
   let backup: BackupReader;
   try {
     backup = await openBackup(iterators, clusterId, spare);
   } catch (error: unknown) {
-    if (!(error instanceof EngineError)) throw error;
+    if (!isCorruption(error)) throw error;
     return post({ corruption: error.message });
   }
   post({ revision: backup.revision, bytes: backup.bytes });

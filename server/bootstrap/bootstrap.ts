@@ -12,7 +12,6 @@ import type { Joined } from './rules/join-rules.ts';
 import { type RestoredDeps, settleRestore } from './restored-cluster.ts';
 import { type Clock, systemClock } from '../lib/clock.ts';
 import type { Logger } from '../lib/logger.ts';
-import type { EngineName } from '../storage/engine/engine.ts';
 import { firstNumberOf, firstRevisionOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.ts';
 import {
   checkRestored,
@@ -37,7 +36,6 @@ interface BeginDeps extends PeerDeps, LaterDeps {
  */
 export async function bootstrapOrJoin(
   config: ServerConfig,
-  engine: EngineName,
   file: IdentityFile,
   deps: DiscoveryDeps & RestoredDeps & BeginDeps,
 ): Promise<InitialState> {
@@ -51,16 +49,11 @@ export async function bootstrapOrJoin(
     : settleRestore(needsDns ? await discoverOnce(config, deps) : config, identityFile, deps));
   if (joined !== undefined) return joinedState(joined);
   const exists = stored?.phase === 'ready';
-  if (exists || config.discoverySrv === '') return begin(config, engine, identityFile, deps);
-  return withDiscovered(config, deps, (found, signal) => begin(found, engine, identityFile, { ...deps, signal }));
+  if (exists || config.discoverySrv === '') return begin(config, identityFile, deps);
+  return withDiscovered(config, deps, (found, signal) => begin(found, identityFile, { ...deps, signal }));
 }
 
-async function begin(
-  config: ServerConfig,
-  engine: EngineName,
-  identityFile: IdentityFile,
-  deps: BeginDeps,
-): Promise<InitialState> {
+async function begin(config: ServerConfig, identityFile: IdentityFile, deps: BeginDeps): Promise<InitialState> {
   const stored = await readIdentity(identityFile);
   // A member on a virtual clock gets no random cluster ID, so that tests are deterministic.
   const isSingle = config.initialCluster.length === 1 && (deps.clock ?? systemClock) === systemClock;
@@ -72,19 +65,17 @@ async function begin(
   for (;;) {
     let callers: readonly string[] = [];
     if (later !== undefined) {
-      const agreed = await agreeOnBootstrap({ ...deps, config, engine, identityFile, later });
+      const agreed = await agreeOnBootstrap({ ...deps, config, identityFile, later });
       if (agreed.kind === 'bootstrapped') {
         const { bootstrapDisks } = agreed;
-        return isSingle
-          ? bootstrapAlone(config, engine, identityFile, bootstrapDisks)
-          : initialStateOf(config, bootstrapDisks);
+        return isSingle ? bootstrapAlone(config, identityFile, bootstrapDisks) : initialStateOf(config, bootstrapDisks);
       }
       logLostData(config, deps.logger);
       ({ callers } = agreed);
     }
     const joined = await joinCluster(config, { ...deps, later }, callers, () => identityFile.read());
     if (joined === undefined) continue;
-    await writeIdentity(identityFile, foundingIdentity(joined.identity, engine, new Map(), joined.guard));
+    await writeIdentity(identityFile, foundingIdentity(joined.identity, new Map(), joined.guard));
     return joinedState(joined);
   }
 }
@@ -95,13 +86,12 @@ async function begin(
  */
 async function bootstrapAlone(
   config: ServerConfig,
-  engine: EngineName,
   identityFile: IdentityFile,
   bootstrapDisks: BootstrapDisks,
 ): Promise<InitialState> {
   const identity = { clusterId: randomId(), memberId: config.memberId };
   const guard = { origin: 'bootstrap', members: [] } as const;
-  await writeIdentity(identityFile, foundingIdentity(identity, engine, bootstrapDisks, guard));
+  await writeIdentity(identityFile, foundingIdentity(identity, bootstrapDisks, guard));
   return initialStateOf(config, bootstrapDisks, identity.clusterId);
 }
 

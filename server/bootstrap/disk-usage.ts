@@ -4,7 +4,7 @@ import { statfs } from 'node:fs/promises';
 import type { DiskUsage } from '../member/maintenance/space.ts';
 
 /**
- * Free inodes required. An engine creates several files at a time, and may hang if it cannot create its next WAL file.
+ * Free inodes required. The log and the engine create several files at a time, and the member exits if they cannot.
  */
 const FREE_FILES_MIN = 32;
 

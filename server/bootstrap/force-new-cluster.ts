@@ -19,7 +19,7 @@ import { removedError } from './removal.ts';
 import { decide } from './rules/decide.ts';
 
 export interface ForceNewClusterDeps {
-  readonly store: Pick<MemberStore, 'save'>;
+  readonly store: Pick<MemberStore, 'startNewCluster'>;
   readonly identityFile: IdentityFile;
   /** The current content of the identity file. */
   readonly identity: StoredIdentity;
@@ -77,8 +77,8 @@ function isEmpty({ applied, entries, logStart, hardState }: LoadedMember): boole
 }
 
 /**
- * Removes the other members and raises the revision and fencing tokens, in one atomic write. No log command raises them,
- * so the write also discards the log: a member of any release that joins later then receives a snapshot.
+ * Removes the other members and raises the revision and fencing tokens, in one atomic step. No log command raises them,
+ * so that step also discards the log: a member of any release that joins later then receives a snapshot.
  */
 async function saveNewCluster(
   { store, loaded, machine, nowMs, logger }: ForceNewClusterDeps,
@@ -108,8 +108,8 @@ async function saveNewCluster(
   const applied = { ...start, revision, level: machine.level };
   const hardState = { term, vote: memberId, commit: index };
   // The operator accepts this member's state, and the new applied point clears a record that the state has diverged.
-  await store.save({ hardState, entries: [entry], state: { writes, applied }, clusterId }, { sync: true });
+  const alone = await store.startNewCluster({ clusterId, hardState, writes, applied });
   logger.warn('this member is now the only member of its cluster', { clusterId, removed: others });
   logger.warn(TOKENS, { revision });
-  return { clusterId, memberId, boot, hardState, logStart: start, entries: [], applied };
+  return alone;
 }

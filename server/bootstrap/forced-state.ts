@@ -1,7 +1,6 @@
 /** Computes the first state of a cluster that `--force-new-cluster` creates. */
 import { FEATURE_LEVEL } from '../lib/feature-level.ts';
-import { checkLevel } from '../node/apply/applier.ts';
-import { decodeCommands } from '../node/codec/entry-batch.ts';
+import { applyEntry } from '../node/apply/replay.ts';
 import type { Entry } from '../raft/types.ts';
 import { isExpiring, isHeld, withLostExtensions } from '../state/model/grant-entry.ts';
 import type { StateWrite } from '../state/model/result.ts';
@@ -22,12 +21,7 @@ interface ForcedState {
  * `machine` does not get the later writes, so the caller must load the state again.
  */
 export function forcedState(machine: StateMachine, entries: readonly Entry[], nowMs: number): ForcedState {
-  const writes = entries.flatMap(({ data, term, index }) =>
-    decodeCommands(data).flatMap(({ command, stamp, caller }) => {
-      if (command.kind === 'raiseLevel') checkLevel(command.level, FEATURE_LEVEL);
-      return machine.apply(command, term, index, stamp, caller).writes;
-    }),
-  );
+  const writes = entries.flatMap((entry) => applyEntry(entry, { machine, knownLevel: FEATURE_LEVEL }));
   // A counter at the limit must not prevent a recovery.
   const bumped = (last: number): number => Math.max(last, Math.min(bumpedCounter(last, nowMs), NUMBER_MAX));
   const counters = counterWrites(machine.sessions, machine.grants.clock, bumped);

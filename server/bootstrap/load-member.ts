@@ -1,9 +1,12 @@
 /** Startup step 2: loads the log and the state, and handles a second cluster, removal, forced recovery and divergence. */
 import { assert } from '../../common/assert.ts';
 import type { ServerConfig } from '../config/config.ts';
+import { systemClock, yieldToEventLoop } from '../lib/clock.ts';
+import { FEATURE_LEVEL } from '../lib/feature-level.ts';
 import type { HeapAccount } from '../lib/heap-account.ts';
 import { occupiedHeapBytes } from '../metrics/gc-stats.ts';
 import { rebuildState } from '../node/apply/rebuild.ts';
+import { replayCommitted } from '../node/apply/replay.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.ts';
 import { forcedIdentity, readIdentity } from '../storage/data-dir/identity.ts';
@@ -38,9 +41,8 @@ export async function loadMember(
   // A service manager restarts a stopped member again and again, which should not load the state each time.
   const wasStopped = identity.guard?.conflict !== undefined;
   if (wasStopped) await guard.beforeServing([]);
-  const found = await store.load();
+  const { loaded: found, machine } = await loadCommitted(store, await store.load(), heap);
   const { clusterId, memberId, boot, hardState, applied } = found;
-  const machine = await loadState(store, heap);
   const point = { term: hardState.term, applied: applied.index, revision: machine.revision };
   // Log the last entry's term and index: after quorum loss, operators compare them to find the most recent member.
   const { term: lastTerm, index: lastIndex } = found.entries.at(-1) ?? found.logStart;
@@ -76,7 +78,23 @@ export async function loadMember(
   machine.discardData();
   const members = machine.members();
   const loaded = await resyncState({ store, loaded: found, members, initialCluster, certificates, logger, signal });
-  return { loaded, machine: await loadState(store, heap), bootstrapDisks, guard };
+  return { ...(await loadCommitted(store, loaded, heap)), bootstrapDisks, guard };
+}
+
+/** Builds the state machine from the store, and applies the committed entries that the stored state lacks. */
+async function loadCommitted(
+  store: MemberStore,
+  loaded: LoadedMember,
+  heap: HeapAccount,
+): Promise<Pick<MemberState, 'loaded' | 'machine'>> {
+  const machine = await loadState(store, heap);
+  const afterSlice = (stateBytes: number): Promise<void> => {
+    heap.assertLoadable(stateBytes, occupiedHeapBytes);
+    return yieldToEventLoop(systemClock);
+  };
+  const replayed = await replayCommitted(loaded, { store, machine, knownLevel: FEATURE_LEVEL, afterSlice });
+  heap.forgetMeasurements();
+  return { loaded: replayed, machine };
 }
 
 /** Builds the state machine from the store. Rejects with HeapError if it does not fit into the heap. */

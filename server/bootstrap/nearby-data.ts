@@ -6,7 +6,8 @@ import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { FatalError } from '../host/exit-codes.ts';
-import { ENGINES_ON_DISK, IDENTITY_FILE } from '../storage/data-dir/data-directory.ts';
+import { IDENTITY_FILE } from '../storage/data-dir/data-directory.ts';
+import { STORE_FOLDERS } from '../storage/data-dir/store-folders.ts';
 
 const ENTRIES_MAX = 1_000;
 /** The directories in which a restore or the removal of a member leaves data that is no longer in use. */
@@ -31,5 +32,5 @@ To use that data, correct --data-dir or the mount path. To start a new member, c
 
 /** The identity file alone proves nothing, because another program may use the same file name. */
 function hasMemberFiles(path: string): boolean {
-  return existsSync(join(path, IDENTITY_FILE)) && ENGINES_ON_DISK.some((engine) => existsSync(join(path, engine)));
+  return existsSync(join(path, IDENTITY_FILE)) && STORE_FOLDERS.some((folder) => existsSync(join(path, folder)));
 }

@@ -32,7 +32,7 @@ const ADVICE =
   'restore the same backup on the other members and start them, and stop all members of other clusters. To join a running cluster instead, start this member with an empty data directory. To serve without a majority, empty the data directory and restore with --wait-for-majority=false';
 
 export interface RestoredDeps extends PeerDeps {
-  /** Deletes the engine's files. */
+  /** Deletes the store's files. */
   readonly discardData: () => Promise<void>;
   /** Stays open while a provisional member loads its data, or restored peers would count it as stopped. */
   readonly peerPort: StartupPeerPort;

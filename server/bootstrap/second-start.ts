@@ -1,14 +1,13 @@
 /**
  * Stops the second start of a running member before it opens the store. If the lock file was deleted, only the ports
- * reveal the running member, and opening the store would delete that member's WAL.
+ * reveal the running member, and opening the store would end that member.
  */
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ServerConfig } from '../config/config.ts';
 import { findUrlInUse } from '../rpc/listener/bind-all.ts';
-import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.ts';
 import { identityFileIn } from '../storage/data-dir/data-directory.ts';
 import { readIdentity } from '../storage/data-dir/identity.ts';
+import { refuseLocked } from '../storage/data-dir/store-folders.ts';
 import type { DiskCalls } from '../storage/disk-calls.ts';
 
 /** A process that is exiting, such as a replaced etcd, gets a second to free its ports. */
@@ -24,8 +23,7 @@ export async function refuseSecondStart(config: ServerConfig, diskCalls: DiskCal
   const urls = [...config.listenPeerUrls, ...config.listenClientUrls, ...(config.listenClientHttpUrls ?? [])];
   let inUse = await findUrlInUse(urls);
   if (inUse === undefined) return;
-  const { engine } = chooseEngine(config.storageEngine, stored.engine, thisHost());
-  await createEngine(engine, join(config.dataDir, engine)).refuseLocked?.();
+  await refuseLocked(config.dataDir);
   for (let retries = 0; inUse !== undefined && retries < RETRIES_MAX; retries += 1) {
     await delay(RETRY_MS);
     inUse = await findUrlInUse(urls);

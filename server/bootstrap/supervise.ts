@@ -21,7 +21,7 @@ const CACHE_SAVE_MS_MAX = 1_500;
 
 export function supervise(
   { node, clients, removed, tasks, tasksEnded, scaleDown, gate, missing, guard, health, ...urls }: Services,
-  { store, corruption, identityFile, restartCheck }: OpenedStore,
+  { store, failure, identityFile, restartCheck }: OpenedStore,
   { certificates, probes, page, clock, logger }: StartContext,
 ): RunningServer {
   const scrubber = new Scrubber({ store, clock, logger });
@@ -58,7 +58,7 @@ export function supervise(
     await stop(CLIENT_GRACE_MS);
     if (hasLeft) await scaleDown.moveDataAside();
   };
-  void firstFatal([scrubber.corruption, corruption], node.fatal).then((fatal) => {
+  void firstFatal([scrubber.corruption, failure], node.fatal).then((fatal) => {
     const reason = exitReasonForFatal(fatal);
     logger.error('stopping after a fatal error', { reason, error: fatal.error });
     faultRecorded = recordLogFault(identityFile, fatal, logger);
@@ -98,8 +98,8 @@ function bounded(clock: Clock, work: Promise<unknown>, ms: number): Promise<unkn
 }
 
 /** Resolves with the first fatal error only, because one corruption can fail a read and also stop the Raft node. */
-function firstFatal(corruptions: readonly Promise<Fatal['error']>[], ofNode: Promise<Fatal>): Promise<Fatal> {
-  return Promise.race([Promise.race(corruptions).then((error): Fatal => ({ cause: 'storage', error })), ofNode]);
+function firstFatal(ofStore: readonly Promise<Fatal['error']>[], ofNode: Promise<Fatal>): Promise<Fatal> {
+  return Promise.race([Promise.race(ofStore).then((error): Fatal => ({ cause: 'storage', error })), ofNode]);
 }
 
 /** Records a removal that is known already, or becomes known before `drained` settles. */

@@ -19,8 +19,8 @@ const OPEN_POLLS_MAX = 15;
 /** Free space required to start, or 1 % of the disk if that is less. With less, the member would soon fail again. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024;
 const FREE_SHARE_MIN = 0.01;
-/** The most data that an engine holds in its WAL and memtable, and later writes a second time into a table file. */
-const REWRITTEN_BYTES_MAX = 64 * 1024 * 1024;
+/** Room for the data that the engine has accepted, and has not flushed to a table file yet. */
+const UNFLUSHED_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * How many times free disk space is checked, 2 s apart, before an incoming snapshot is rejected for lack of space. The
  * sender gives up after 30 s without progress.
@@ -96,7 +96,7 @@ export class DiskSpace {
     const isFirst = writtenBytes === 0;
     for (let tries = 1; ; tries += 1) {
       const { free, least } = await this.#left();
-      const needed = isFirst ? least + this.#missed : Math.max(least, Math.min(writtenBytes, REWRITTEN_BYTES_MAX));
+      const needed = isFirst ? least + this.#missed : Math.max(least, Math.min(writtenBytes, UNFLUSHED_BYTES_MAX));
       if (free >= needed) {
         if (isFirst) this.#begunWith = free;
         return;

@@ -105,9 +105,6 @@ const raftOptions = {
 };
 
 const storageOptions = {
-  'storage-engine': word(['auto', 'rocksdb', 'classic-level'], 'must be auto, rocksdb or classic-level')
-    .prefault('auto')
-    .describe('Storage engine: rocksdb, classic-level, or auto (rocksdb if its native binding loads)'),
   'quota-backend-bytes': integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
     .prefault(0)
     .describe('Size of keys, values and history at which puts are rejected, in bytes. 0 means no quota'),

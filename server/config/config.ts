@@ -140,7 +140,6 @@ export interface ServerConfig {
   /** @internal 0 means no quota. */
   readonly quotaBackendBytes: number;
   /** @internal `auto` uses RocksDB if its native binding loads, and classic-level otherwise. */
-  readonly storageEngine: 'auto' | 'rocksdb' | 'classic-level';
   /** @internal The gRPC server that handles client and peer calls. `grpc-js` is `@grpc/grpc-js`. */
   readonly grpcServer: 'builtin' | 'grpc-js';
   /** @internal Whether the web console is served, and who may use its actions. */
@@ -347,7 +346,6 @@ function configFrom(
     keptHistory: keptHistory(values),
     pressureCompaction: values['pressure-compaction'],
     quotaBackendBytes: Math.max(values['quota-backend-bytes'], 0),
-    storageEngine: values['storage-engine'],
     grpcServer: values['grpc-server'],
     console: values.console,
     logLevel: values['log-level'],

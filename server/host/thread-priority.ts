@@ -3,7 +3,6 @@
  * own nice value, and a new thread inherits its creator's.
  */
 import { readdirSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { getPriority, setPriority } from 'node:os';
 
 const DEFAULT_NICE = 0;
@@ -16,8 +15,6 @@ const MAIN_NICE = -10;
 const HELPER_NICE = -4;
 /** Nice offset of background threads: about half the parent's CPU share. At a tenth, backups take a third longer. */
 const BACKGROUND_OFFSET = 3;
-/** Name prefix of RocksDB's compaction threads. */
-const COMPACTION_THREAD = 'rocksdb:';
 const OWN_THREADS = '/proc/self/task';
 
 /** Raises the priority of all existing threads, unless the process was started with its own nice value. */
@@ -29,18 +26,13 @@ export function prioritizeMainThread(): void {
 
 /** Lowers the calling worker thread's priority: it ends up below the main thread's, and never above the OS default. */
 export function deprioritizeThread(): void {
-  // On other platforms the call would affect the whole process.
-  if (process.platform === 'linux') setWherePossible(backgroundNice());
+  const priority = backgroundPriority();
+  if (priority !== undefined) setWherePossible(priority);
 }
 
-/** Lowers the priority of RocksDB's compaction threads, which inherited that of the main thread. */
-export async function deprioritizeCompaction(): Promise<void> {
-  if (process.platform !== 'linux') return;
-  const priority = backgroundNice();
-  for (const thread of ownThreads()) {
-    const name = await readFile(`${OWN_THREADS}/${thread}/comm`, 'utf8').catch(() => '');
-    if (name.startsWith(COMPACTION_THREAD)) setWherePossible(priority, thread);
-  }
+/** Returns the nice value for a background thread, or undefined where it would apply to the whole process. */
+export function backgroundPriority(): number | undefined {
+  return process.platform === 'linux' ? Math.max(DEFAULT_NICE, getPriority() + BACKGROUND_OFFSET) : undefined;
 }
 
 /** Returns the ids of this process's threads, or none if `/proc` is unavailable. */
@@ -50,10 +42,6 @@ function ownThreads(): readonly number[] {
   } catch {
     return [];
   }
-}
-
-function backgroundNice(): number {
-  return Math.max(DEFAULT_NICE, getPriority() + BACKGROUND_OFFSET);
 }
 
 /** Sets a nice value on a best-effort basis: raising priority needs privileges, and a sandbox may forbid any change. */

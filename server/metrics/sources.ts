@@ -34,7 +34,7 @@ export interface MemberSources {
 export interface ProcessSources {
   readonly heap: HeapAccount;
   readonly stats: Stats;
-  /** Returns the total bytes written to the storage engine. */
+  /** Returns the total bytes written to the log and the storage engine. */
   readonly writtenBytes: () => number;
   readonly clock: Clock;
 }

@@ -24,7 +24,7 @@ export function addStoreMetrics(metrics: MetricSet, sources: Sources): void {
     'Time to read a snapshot for a peer or a backup.',
     stats.snapshots,
   );
-  metrics.gauge('etcd_disk_wal_write_bytes_total', 'Bytes written to the storage engine.', writtenBytes);
+  metrics.gauge('etcd_disk_wal_write_bytes_total', 'Bytes written to the log and the storage engine.', writtenBytes);
   metrics.gauge('etcd_disk_defrag_inflight', '1 while a Defragment call is running.', () => {
     const { started, totals } = stats.calls.method(DEFRAGMENT, 'unary');
     return Number(started > totals.ended);

@@ -36,7 +36,7 @@ export const LIMITS = {
    */
   slowWritesPerMs: 50,
   slowWriteBytesPerMs: 10 * 1024,
-  /** How long applied state may stay unwritten, so that it can share a disk batch with a write that cannot wait. */
+  /** How long the commit index and applied state may wait for a write that cannot wait, to share its batch. */
   lazyWriteMs: 50,
   /** How long the leader waits for an append to carry a new commit index before it sends the index separately. */
   commitNotifyMs: 1,
@@ -56,6 +56,8 @@ export const LIMITS = {
   stateTieTimeoutMs: 30_000,
   /** Records read per slice while the in-memory state is rebuilt from disk. */
   rebuildSliceRecords: 2_000,
+  /** Bytes of entries that one slice applies while the log is replayed at startup. */
+  replaySliceBytes: 1024 * 1024,
   compactionSliceKeys: 1_000,
   /** A larger deletion has its keys collected before it is applied, this many per loop iteration, to avoid blocking. */
   deletionSliceKeys: 2_000,

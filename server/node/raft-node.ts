@@ -265,18 +265,24 @@ export class RaftNode implements PeerReceiver {
     await this.#until(() => this.#saveQueue.writtenPoint.index >= index);
   }
 
-  /** Trims the log without keeping entries for inactive members, which will then need a snapshot. */
-  trimTail(): void {
+  /** Trims the log without keeping entries for inactive members, which will then need a snapshot. Resolves like `written`. */
+  async trimTail(): Promise<void> {
     this.#callCore(() => this.#housekeeping.trimTail(), undefined);
+    await this.#queuedWrites();
   }
 
   /** Resolves when compacted history up to `revision` is deleted from disk. Rejects if the node stops first. */
   async compacted(revision: number): Promise<void> {
     await this.#until(() => this.#applier.removedRevision >= revision);
+    await this.#queuedWrites();
+    if (this.#isStopped) throw new QuorateError('OUTCOME_UNKNOWN', 'compacted, but not removed from the disk');
+  }
+
+  /** Resolves when the store has every write that is queued now, or the node stops. */
+  #queuedWrites(): Promise<void> {
     const batch = this.#saveQueue.lastBatch;
     this.#demandWrite();
-    await this.#until(() => this.#saveQueue.writtenBatch >= batch);
-    if (this.#isStopped) throw new QuorateError('OUTCOME_UNKNOWN', 'compacted, but not removed from the disk');
+    return this.#until(() => this.#saveQueue.writtenBatch >= batch);
   }
 
   #demandWrite(): void {
@@ -318,8 +324,9 @@ export class RaftNode implements PeerReceiver {
       await this.handOver();
       await this.#until(() => this.#proposals.size === 0 && this.#reads.size === 0, this.#deps.options.electionMs);
     }
+    const hasFailed = this.#isStopped;
     this.#halt();
-    await this.#saveQueue.drained();
+    await (hasFailed ? this.#saveQueue.drained() : this.#saveQueue.finish(this.#deps.clock.now()));
     await this.#deps.transport.stop();
     await this.#deps.store.close();
   }

@@ -13,10 +13,10 @@ export class DiskCalls {
   /** The calls in flight, oldest first. */
   readonly #running = new Set<{ readonly sinceMs: number }>();
 
-  /** The total bytes of keys and values that were passed to the engine. */
+  /** The total bytes that were passed to the log and the engine. */
   writtenBytes = 0;
 
-  /** `ended` is called after each successful engine write. */
+  /** `ended` is called after each successful write. */
   constructor(clock: Pick<Clock, 'now'>, ended: Ended = () => undefined) {
     this.#clock = clock;
     this.#ended = ended;
@@ -37,10 +37,16 @@ export class DiskCalls {
     return call;
   }
 
-  /** Tracks an engine write, and reports its duration if it succeeds. */
-  async write(call: Promise<void>, isSynced: boolean): Promise<void> {
-    const begunAt = this.#clock.now();
-    await this.watch(call);
-    this.#ended(this.#clock.now() - begunAt, isSynced);
+  /** Tracks a write of the log or the engine, and reports its duration if it succeeds. */
+  async write(call: Promise<void>, bytes: number, isSynced: boolean): Promise<void> {
+    const running = { sinceMs: this.#clock.now() };
+    this.writtenBytes += bytes;
+    this.#running.add(running);
+    try {
+      await call;
+    } finally {
+      this.#running.delete(running);
+    }
+    this.#ended(this.#clock.now() - running.sinceMs, isSynced);
   }
 }

@@ -1,7 +1,7 @@
 /** File system helpers of the storage layer. */
-import { open, readdir, stat } from 'node:fs/promises';
+import { mkdir, open, readdir, stat } from 'node:fs/promises';
 import { constants } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 
 /** Returns the total size of the files in a directory. A file that is deleted meanwhile counts as 0 bytes. */
 export async function directoryBytes(folder: string): Promise<number> {
@@ -12,6 +12,14 @@ export async function directoryBytes(folder: string): Promise<number> {
 
 async function fileBytes(path: string): Promise<number> {
   return (await ifExists(stat(path)))?.size ?? 0;
+}
+
+/** Creates a private folder and its missing parents. A new folder survives a power failure only if its parent is synced. */
+export async function makeDurableFolder(path: string): Promise<void> {
+  const firstCreated = await mkdir(path, { recursive: true, mode: 0o700 });
+  if (firstCreated === undefined) return;
+  for (let made = path; made.length >= firstCreated.length; made = dirname(made))
+    await syncDirectoryEntries(dirname(made));
 }
 
 /** Fsyncs every file in a directory, and then the directory itself. */
@@ -54,6 +62,10 @@ export function isMissing(error: unknown): boolean {
 export function isDenied(error: unknown): error is Error {
   const code = systemErrorCode(error);
   return code === 'EACCES' || code === 'EPERM' || code === 'EROFS';
+}
+
+export function lostAccess({ message }: Error): string {
+  return `the member has lost access to its files (${message})`;
 }
 
 export function isDiskFull(error: unknown): boolean {

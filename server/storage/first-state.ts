@@ -1,11 +1,8 @@
 /** The records that a new member writes before its first log entry. */
 import type { MemberRecord, StateWrite } from '../state/model/result.ts';
-import * as codec from './codec/codec.ts';
-import { appliedSubkey, metaKey } from './codec/keys.ts';
-import { activeOp, hardStateOp, identityOp, metaPut, statePut } from './codec/record-ops.ts';
-import type { EngineOp } from './engine/engine.ts';
 import { formatAt } from './formats.ts';
 import type { MemberIdentity } from './data-dir/identity.ts';
+import type { LogContent } from './log/read-log.ts';
 import type { AppliedPoint } from './member-store.ts';
 
 export const FIRST_GENERATION = 1;
@@ -17,16 +14,15 @@ export const FIRST_GENERATION = 1;
  */
 export const SEEDED_LOG_START = { index: 1, term: 0 } as const;
 
-/** Returns the operations that write a new member's metadata and last applied log position, but no other state. */
-export function firstRecords(identity: MemberIdentity, applied: AppliedPoint): readonly EngineOp[] {
+/** Returns the log of a new member, whose state is at `applied`. */
+export function firstLog({ clusterId, memberId }: MemberIdentity, applied: AppliedPoint): LogContent {
   const { index, term, conf, level } = applied;
-  return [
-    identityOp(identity, { format: formatAt(level), level }),
-    metaPut(metaKey.boot, codec.encodeNumber(0)),
-    hardStateOp({ term, vote: 0n, commit: index }),
-    activeOp({ generation: FIRST_GENERATION, logStart: { index, term, conf } }),
-    statePut(FIRST_GENERATION, appliedSubkey, codec.encodeApplied(applied)),
-  ];
+  const start = { boot: 0, generation: FIRST_GENERATION, logStart: { index, term, conf } };
+  return {
+    metadata: { clusterId, memberId, format: formatAt(level), level, ...start },
+    hardState: { term, vote: 0n, commit: index },
+    entries: [],
+  };
 }
 
 export function memberWrite(member: MemberRecord): StateWrite {

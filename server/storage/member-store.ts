@@ -1,6 +1,6 @@
 /**
  * The interface to a member's persistent data: identity, hard state, Raft log, replicated state and snapshots.
- * codec/keys.ts describes the key layout.
+ * store-writer.ts has the rules that keep the log and the state consistent.
  */
 import type { ConfState, Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.ts';
 import type { LeaseInfo, MemberRecord, PutRevision, Revision, StateWrite } from '../state/model/result.ts';
@@ -38,7 +38,7 @@ export interface AppliedPoint {
   readonly level: number;
 }
 
-/** The changes of one or more Raft `Ready` batches (as in etcd/raft), which are written as a single engine batch. */
+/** The changes of one or more Raft `Ready` batches (as in etcd/raft). */
 export interface SaveBatch {
   readonly hardState?: HardState;
   /** Consecutive entries to append. They replace all stored entries from the first one's index on. */
@@ -46,10 +46,17 @@ export interface SaveBatch {
   readonly state?: AppliedBatch;
   /** State writes that belong to no log entry, namely the incremental deletes of an MVCC compaction. */
   readonly maintenance?: readonly StateWrite[];
-  /** Discards the log up to and including this entry. The state applied up to it must already be durable. */
+  /** Allows the store to discard the log up to and including this applied entry, once it has flushed that state. */
   readonly trimTo?: SnapshotMeta;
-  /** For `--force-new-cluster`: replaces the cluster ID and discards the log, all of which `state` must have applied. */
-  readonly clusterId?: bigint;
+}
+
+/** The first state of a cluster that `--force-new-cluster` creates. */
+export interface NewCluster {
+  readonly clusterId: bigint;
+  readonly hardState: HardState;
+  /** The writes that lead from the stored state to `applied`. */
+  readonly writes: readonly StateWrite[];
+  readonly applied: AppliedPoint;
 }
 
 export interface AppliedBatch {
@@ -127,10 +134,13 @@ export interface SnapshotWriter {
 
 /** A member's persistent storage. Reads see every earlier `save`, even one that has not resolved yet. */
 export interface MemberStore {
-  /** Loads the hard state and the log. Call it once, before any other method. Rejects with StorageCorruptionError. */
+  /** Returns the hard state and the log. Call it once, before any other method. The state may lack committed entries. */
   load(): Promise<LoadedMember>;
-  /** Writes one atomic batch, with fsync if `sync` is set. Saves take effect in call order. A failure is fatal. */
-  save(batch: SaveBatch, options: { readonly sync: boolean }): Promise<void>;
+  /**
+   * Resolves when the entries, the term and the vote are durable. A crash can lose the state, and a power failure also the
+   * commit index, but the log restores both. Saves take effect in call order. A failure is fatal.
+   */
+  save(batch: SaveBatch): Promise<void>;
   /** Opens a cursor over the whole replicated state, to rebuild the state machine. */
   openState(): Promise<StateRecords>;
   /** Returns the records of `revisions` in the same order, with undefined for those that a compaction has removed. */
@@ -145,20 +155,26 @@ export interface MemberStore {
   openBackup(): Promise<BackupReader>;
   /** Opens a backup of a state in memory, without reading the disk. */
   openMemoryBackup(state: StateInMemory): Promise<BackupReader>;
-  /** Checks whether a file that a restart needs is missing or short. The member's memory may then be the last copy. */
+  /** Checks whether a file of the state is missing or short. The member's memory may then be the last copy. */
   isDamaged(): Promise<boolean>;
   /** Starts to receive a snapshot, and aborts any previous one that is not installed yet. */
   receiveSnapshot(): Promise<SnapshotWriter>;
   /**
-   * Installs the fully received snapshot and `hardState` in one fsynced batch, and discards the whole log. The state,
+   * Installs the fully received snapshot and `hardState` durably, and discards the whole log. The state,
    * applied index and log start switch atomically, so a crash leaves either the old or the new state.
    */
   installSnapshot(meta: SnapshotMeta, hardState: HardState): Promise<void>;
-  /** Returns the engine's disk usage in bytes. */
+  /** Atomically and durably replaces the cluster ID and the state, and discards the log. It copies the state first. */
+  startNewCluster(cluster: NewCluster): Promise<LoadedMember>;
+  /** Returns the disk usage of the log and the state in bytes. */
   allocatedBytes(): Promise<number>;
-  /** Scrubs the engine's table files. See `Engine.checkFiles`. */
+  /** Scrubs the files. Rejects with CORRUPTION for those of the state. `findDamage` reports a corrupt log. */
   checkFiles(pause: Pause): Promise<void>;
-  /** Compacts the engine to free disk space. Automatic compactions need writes, which a full disk prevents. */
+  /** Describes a file that a restart needs, and that is damaged. Rejects with CORRUPTION if the folders are gone. */
+  findDamage(): Promise<string | undefined>;
+  /** Rewrites a damaged log from memory, if that is safe. A save that finds such damage does so itself. */
+  repairLog(): Promise<void>;
+  /** Flushes and compacts the state to free disk space. Automatic compactions need writes, which a full disk prevents. */
   reclaim(): Promise<void>;
   /** The state hashes of recent log indexes. They include saves that have not reached the disk yet. */
   readonly hashes: StateHashes;
@@ -170,5 +186,6 @@ export interface MemberStore {
   replaceState(loaded: LoadedMember): Promise<LoadedMember>;
   /** Durably records that the state differs from the peers' at `index`, until it is replaced or a new cluster is forced. */
   markDiverged(index: LogIndex): Promise<void>;
+  /** Flushes the state and the commit index, and releases the data directory. */
   close(): Promise<void>;
 }

@@ -1,5 +1,5 @@
 /**
- * Scrubs the table files: verifies their checksums continuously and slowly in the background. Otherwise bit rot could
+ * Scrubs the store's files: verifies their checksums continuously and slowly in the background. Otherwise bit rot could
  * go unnoticed until the next restart, when the peers' copies may be corrupt too. A member that finds corruption must
  * stop, and its next start reports how to recover.
  */
@@ -10,7 +10,7 @@ import { isCorruption } from './storage-errors.ts';
 
 /** The pause between two passes over the files. */
 const REST_MS = 15_000;
-/** The pause before each MiB. Verifying a MiB takes 5 ms of CPU time, so scrubbing uses 1 % of a core at 2 MiB/s. */
+/** The pause before each MiB of the state and each segment of the log. Scrubbing then uses about 2 % of a core. */
 const PAUSE_MS = 500;
 
 export interface ScrubberDeps {

@@ -198,7 +198,7 @@ export class StateScan implements StateRecords {
   }
 
   /**
-   * Throws if a revision is missing, as happens when the engine skips a lost WAL block. Gaps up to the compacted
+   * Throws if a revision is missing. Gaps up to the compacted
    * revision are normal. After it, main revisions are consecutive, and each has the sub revisions 0, 1, 2, ...
    */
   #checkNext(revision: Revision): void {

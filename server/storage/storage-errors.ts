@@ -19,13 +19,16 @@ export class StorageCorruptionError extends Error {
   }
 }
 
+export function refuse(message: string, index?: number): never {
+  throw new StorageCorruptionError(message, index);
+}
+
 /** Returns whether `error` reports corruption, either of a record or of the engine's files. */
 export function isCorruption(error: unknown): error is StorageCorruptionError | EngineError {
   return error instanceof StorageCorruptionError || (error instanceof EngineError && error.code === 'CORRUPTION');
 }
 
 export type DataDirectoryErrorCode =
-  | 'WRONG_ENGINE'
   | 'WRONG_CLUSTER'
   | 'WRONG_MEMBER'
   | 'ENGINE_EMPTIED'

@@ -1,4 +1,5 @@
 /** Maps errors to exit reasons, and adds advice for the operator. */
+import { InvariantError } from '../../common/assert.ts';
 import { type ExitReason, FatalError } from '../host/exit-codes.ts';
 import { HeapError } from '../lib/heap-account.ts';
 import { NewerReleaseError } from '../lib/newer-release-error.ts';
@@ -21,6 +22,7 @@ export function startFailure(error: unknown): unknown {
   if (error instanceof ListenError) return fatal('cannotListen');
   if (error instanceof NewerReleaseError) return fatal('newerRelease');
   if (error instanceof HeapError) return fatal('memoryTooSmall');
+  if (error instanceof InvariantError) return fatal('invariantBroken');
   if (error instanceof CertificateError) return fatal('badConfig');
   if (isForbidden(error)) return fatal('badDataDir', `${error.message}. ${ownerAdvice()}`);
   if (!(error instanceof EngineError)) return error;

@@ -5,6 +5,7 @@ import { RevisionTimes } from '../member/maintenance/revision-times.ts';
 import { RESOURCES, type DiskUsage } from '../member/maintenance/space.ts';
 import { SpaceAlarm } from '../member/maintenance/space-alarm.ts';
 import { RevisionTimesFile } from '../storage/data-dir/revision-times-file.ts';
+import { SEGMENT_SIZES } from '../storage/log/segment-log.ts';
 import type { NodeParts, ProcessParts } from './parts.ts';
 
 export interface Maintenance {
@@ -36,6 +37,8 @@ export async function maintenanceOf(
     measureHeap: () => page.measureHeap(),
     quotaBytes,
     disk,
+    // The log takes its spare segment into use, and creates the next one.
+    logHeadroomBytes: 2 * SEGMENT_SIZES.segmentBytes,
     pressure,
     clock,
     logger,

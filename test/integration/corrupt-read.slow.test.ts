@@ -42,7 +42,6 @@ it.runIf(needsRocksdb())(
   async () => {
     const config = createConfig({
       'data-dir': folder,
-      'storage-engine': 'rocksdb',
       ...ANY_PORTS,
     });
     const using = async <T>(work: (client: Client, server: RunningServer) => Promise<T>): Promise<T> => {

@@ -40,7 +40,6 @@ async function membersOf(names: readonly string[]): Promise<readonly Options[]> 
   return names.map((name) => ({
     ...memberFlags(name, urls),
     'data-dir': join(folder, name),
-    'storage-engine': 'classic-level',
   }));
 }
 

@@ -11,7 +11,7 @@ import type { Admin } from '../member.ts';
 import { PeriodicTask } from '../periodic-task.ts';
 
 const CHECK_INTERVAL_MS = 60_000;
-/** Smaller stores are never defragmented: the engine's write-ahead log dominates their size. */
+/** Smaller stores are never defragmented: the log dominates their size. */
 const BYTES_MIN = 64 * 1024 * 1024;
 const USED_SHARE_MIN = 0.55;
 /** Defragment again only if the size on disk differs by more than this fraction from what the last run left. */

@@ -20,10 +20,7 @@ const FAILURE_LOG_MS = 60_000;
 const MISSING_MS = 60_000;
 
 export interface SpaceAlarmDeps extends SpaceDeps {
-  readonly node: Pick<
-    RaftNode,
-    'id' | 'isServing' | 'leader' | 'machine' | 'onEvents' | 'status' | 'trimTail' | 'written'
-  >;
+  readonly node: Pick<RaftNode, 'id' | 'isServing' | 'leader' | 'machine' | 'onEvents' | 'status' | 'trimTail'>;
   readonly member: Pick<Admin, 'changeAlarm'>;
   /** Undefined if history is not compacted under pressure. */
   readonly pressure?: PressureOptions | undefined;

@@ -46,12 +46,14 @@ const DISK_TIGHT = 0.7;
 const RECLAIM_SHARE = 0.1;
 
 export interface SpaceDeps {
-  readonly node: Pick<RaftNode, 'id' | 'isServing' | 'leader' | 'machine' | 'status' | 'trimTail' | 'written'>;
+  readonly node: Pick<RaftNode, 'id' | 'isServing' | 'leader' | 'machine' | 'status' | 'trimTail'>;
   /** The quota for keys, values and their history, or 0 for no limit. */
   readonly quotaBytes: number;
   /** Returns the free and total bytes of the data disk. Undefined for in-memory storage. */
   readonly disk?: (() => Promise<DiskUsage>) | undefined;
   readonly store: Pick<MemberStore, 'reclaim'>;
+  /** The free space that the log needs for its next segments. Default: 0. */
+  readonly logHeadroomBytes?: number;
   /** Undefined if the heap is not limited, as in a simulation. */
   readonly heap?: HeapAccount | undefined;
   /** Forces a heap measurement, which may pause the process briefly. */
@@ -207,15 +209,12 @@ export class Space {
     const freedBytes = this.#unreclaimedBytes;
     if (this.#isReclaiming || !(isNew || freedBytes > 0) || node.machine.hasCompactionWork) return;
     this.#isReclaiming = true;
-    node.trimTail();
+    const trimmed = node.trimTail();
     // Record the data size before reclaiming, not after. The engine may not free data that is deleted while it
     // reclaims, so those deletions must count toward triggering the next reclaim.
     this.#reclaimedAt = this.#keptBytes;
     // Ignore reclaim errors: a storage engine that fails here will also fail the next write, which reports it.
-    await node
-      .written()
-      .then(() => store.reclaim())
-      .catch(() => undefined);
+    await trimmed.then(() => store.reclaim()).catch(() => undefined);
     this.#disk = await this.#deps.disk?.().catch(() => undefined);
     this.#unreclaimedBytes -= freedBytes;
     this.#hasReclaimed = true;
@@ -234,10 +233,11 @@ export class Space {
     };
   }
 
-  /** Returns the free disk space that this member needs. */
+  /** Returns the free disk space that this member needs. A flush or a compaction writes at most the kept bytes. */
   #neededBytes({ size }: DiskUsage, max = REWRITTEN_BYTES_MAX, freedBytes = 0): number {
     const least = Math.min(FREE_BYTES_MIN, size * FREE_SHARE_MIN);
-    return Math.round(Math.min(Math.max(this.#keptBytes - freedBytes, least), max));
+    const writtenBytes = this.#keptBytes - freedBytes + (this.#deps.logHeadroomBytes ?? 0);
+    return Math.round(Math.min(Math.max(writtenBytes, least), max));
   }
 
   get #keptBytes(): number {

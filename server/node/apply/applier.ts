@@ -98,14 +98,7 @@ export class Applier {
       this.#lastIndex = entry.index;
       if (commands.length > 0) for (const logged of commands) this.#applyCommand(entry, logged);
       else this.#deps.proposals.entryApplied(entry.term, undefined, undefined);
-      this.#point = {
-        index: entry.index,
-        term: entry.term,
-        // Entries without a command, such as a new leader's no-op, also advance the applied position.
-        conf: entry.kind === 'conf' ? entry.conf : this.#point.conf,
-        revision: this.#machine.revision,
-        level: this.#machine.level,
-      };
+      this.#point = pointAfter(entry, this.#point, this.#machine);
       saveQueue.endEntry(this.#machine.revision);
     }
     if (this.#point === before) return;
@@ -173,6 +166,12 @@ export class Applier {
     const { memberId, boot } = this.#deps.loaded;
     return id.member === memberId && id.boot === boot ? id.seq : undefined;
   }
+}
+
+/** Entries without a command, such as a new leader's no-op, also advance the applied position. */
+export function pointAfter(entry: Entry, before: AppliedPoint, { revision, level }: StateMachine): AppliedPoint {
+  const conf = entry.kind === 'conf' ? entry.conf : before.conf;
+  return { index: entry.index, term: entry.term, conf, revision, level };
 }
 
 /** Throws if this release lacks the feature level `level`: it could misread later entries and diverge. */

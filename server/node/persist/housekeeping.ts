@@ -32,10 +32,10 @@ export class Housekeeping {
 
   #trim(options: TrimOptions): void {
     const { raft, saveQueue, snapshots } = this.#deps;
-    const durableIndex = saveQueue.durablePoint.index;
+    const writtenIndex = saveQueue.writtenPoint.index;
     // This runs after every disk write, so it avoids `status()`, which copies the progress of all peers.
-    if (!isTrimDue(raft.logSize, durableIndex, options)) return;
-    const target = trimTarget(raft.status(), { durableIndex, neededIndex: snapshots.neededIndex }, options);
+    if (!isTrimDue(raft.logSize, writtenIndex, options)) return;
+    const target = trimTarget(raft.status(), { writtenIndex, neededIndex: snapshots.neededIndex }, options);
     if (target !== undefined) saveQueue.addTrim(raft.trimLog(target));
   }
 }

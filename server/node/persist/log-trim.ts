@@ -17,8 +17,8 @@ export interface LogView {
 }
 
 export interface NeededLog {
-  /** The applied state up to this index survives a crash. */
-  readonly durableIndex: LogIndex;
+  /** The store has the applied state up to this index, and flushes it before it drops those entries from the disk. */
+  readonly writtenIndex: LogIndex;
   /** The lowest index of a snapshot being sent, after which the log must be kept. Infinity if none is being sent. */
   readonly neededIndex: LogIndex;
 }
@@ -30,8 +30,8 @@ export type TrimOptions = Pick<
 
 type LogSize = Omit<LogView, 'peers'>;
 
-export function isTrimDue(log: LogSize, durableIndex: LogIndex, options: TrimOptions): boolean {
-  return durableIndex - log.startIndex > options.snapshotCount || exceedsLimits(log, options);
+export function isTrimDue(log: LogSize, writtenIndex: LogIndex, options: TrimOptions): boolean {
+  return writtenIndex - log.startIndex > options.snapshotCount || exceedsLimits(log, options);
 }
 
 function exceedsLimits({ startIndex, lastIndex, logBytes }: LogSize, options: TrimOptions): boolean {
@@ -42,14 +42,14 @@ function exceedsLimits({ startIndex, lastIndex, logBytes }: LogSize, options: Tr
 /** Returns the new start index of the log, or undefined if nothing should be trimmed. */
 export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions): LogIndex | undefined {
   const { startIndex } = log;
-  const { durableIndex, neededIndex } = needed;
-  if (!isTrimDue(log, durableIndex, options)) return undefined;
+  const { writtenIndex, neededIndex } = needed;
+  if (!isTrimDue(log, writtenIndex, options)) return undefined;
   const isFull = exceedsLimits(log, options);
-  const wanted = Math.min(durableIndex - options.snapshotCatchUpEntries, neededIndex);
+  const wanted = Math.min(writtenIndex - options.snapshotCatchUpEntries, neededIndex);
   const kept = Math.min(wanted, ...log.peers.filter(isReplicating).map(({ match }) => match));
   // An oversized log drops its older half even if a follower needs it. Followers that lag less can still catch up from
   // the newer half.
-  const half = Math.min(startIndex + Math.ceil((durableIndex - startIndex) / 2), neededIndex);
+  const half = Math.min(startIndex + Math.ceil((writtenIndex - startIndex) / 2), neededIndex);
   const target = isFull ? Math.max(kept, half) : kept;
   return target > startIndex ? target : undefined;
 }

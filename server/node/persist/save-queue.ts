@@ -73,7 +73,6 @@ export class SaveQueue {
   #lastBatch = 0;
   #lastHardState: HardState;
   #written: AppliedPoint;
-  #durable: AppliedPoint;
 
   constructor(
     store: SaveStore,
@@ -86,16 +85,11 @@ export class SaveQueue {
     this.#events = events;
     this.#lastHardState = start.hardState;
     this.#written = start.applied;
-    this.#durable = start.applied;
   }
 
-  /** The last applied log position whose state can be read from the storage engine. */
+  /** The last applied log position whose state can be read from the store. The log may be trimmed up to here. */
   get writtenPoint(): AppliedPoint {
     return this.#written;
-  }
-  /** The last applied log position whose state survives a crash. The log may be trimmed up to here. */
-  get durablePoint(): AppliedPoint {
-    return this.#durable;
   }
   get pendingWrites(): number {
     return this.#pending.writes.length + this.#pending.maintenance.length;
@@ -116,7 +110,7 @@ export class SaveQueue {
   get lastBatch(): number {
     return this.#hasWork ? this.#lastBatch + 1 : this.#lastBatch;
   }
-  /** The number of the last batch that is in the storage engine. */
+  /** The number of the last batch that is in the store. */
   get writtenBatch(): number {
     return this.#inFlight === undefined ? this.#lastBatch : this.#lastBatch - 1;
   }
@@ -173,7 +167,7 @@ export class SaveQueue {
   }
 
   addTrim(trimTo: SnapshotMeta): void {
-    assert(trimTo.index <= this.#durable.index, 'trim beyond the durable state', { index: trimTo.index });
+    assert(trimTo.index <= this.#written.index, 'trim beyond the written state', { index: trimTo.index });
     this.#pending.trimTo = trimTo;
   }
 
@@ -194,8 +188,8 @@ export class SaveQueue {
   }
 
   /**
-   * Starts writing the next batch, unless a write is in progress or has ever failed. A batch with only applied state
-   * and the commit index may be delayed by up to `lazyWriteMs`, because the log can restore both after a crash.
+   * Starts writing the next batch, unless a write is in progress or has ever failed. A batch with only applied state,
+   * the commit index and a trim may be delayed by up to `lazyWriteMs`, because a crash may lose all three.
    */
   flush(now: number): void {
     if (!this.isDue(now)) return;
@@ -224,14 +218,22 @@ export class SaveQueue {
     );
   }
 
+  /** Writes the pending batch too, for a graceful stop. */
+  async finish(now: number): Promise<void> {
+    await this.drained();
+    this.demand();
+    this.flush(now);
+    await this.drained();
+  }
+
   /** Resolves when no write is in progress. */
   async drained(): Promise<void> {
     while (this.#inFlight !== undefined) await this.#inFlight;
   }
 
   get #isUrgent(): boolean {
-    const { mustSync, afterSave, snapshot, trimTo } = this.#pending;
-    const isPromised = mustSync || afterSave.length > 0 || snapshot !== undefined || trimTo !== undefined;
+    const { mustSync, afterSave, snapshot } = this.#pending;
+    const isPromised = mustSync || afterSave.length > 0 || snapshot !== undefined;
     return isPromised || this.#isDemanded || this.isFull || this.hasEnoughMaintenance;
   }
 
@@ -254,7 +256,7 @@ export class SaveQueue {
     if (applied !== undefined) batch.state = { writes, ends, applied };
     if (maintenance.length > 0) batch.maintenance = maintenance;
     if (trimTo !== undefined) batch.trimTo = trimTo;
-    if (Object.keys(batch).length > 0) await this.#store.save(batch, { sync: pending.mustSync });
+    if (Object.keys(batch).length > 0) await this.#store.save(batch);
   }
 
   #finished(pending: Pending): void {
@@ -264,10 +266,8 @@ export class SaveQueue {
     if (pending.snapshot !== undefined) {
       const { index, term, conf } = pending.snapshot;
       this.#written = { index, term, conf, revision: 0, level: 0 };
-      this.#durable = this.#written;
     }
     if (pending.applied !== undefined) this.#written = pending.applied;
-    if (pending.mustSync) this.#durable = this.#written;
     const { saveId, afterSave, snapshot, mustSync } = pending;
     this.#events.saved({ saveId, afterSave, snapshot, mustSync });
   }

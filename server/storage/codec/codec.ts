@@ -3,24 +3,17 @@
  * on input that the encoders cannot have produced, and `decodeStored` adds the record's name to the error.
  */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import * as raftProto from '../../../proto/gen/quorate/internal/raft.ts';
+import type * as raftProto from '../../../proto/gen/quorate/internal/raft.ts';
 import * as storageProto from '../../../proto/gen/quorate/internal/storage.ts';
+import { safeInteger } from '../../lib/integers.ts';
 import { ReusedWriter } from '../../lib/reused-writer.ts';
 import type { ConfState, HardState, LogIndex, SnapshotMeta } from '../../raft/types.ts';
 import type { LeaseInfo, MemberRecord } from '../../state/model/result.ts';
-import { FIRST_FORMAT, type StoreVersion } from '../formats.ts';
-import type { MemberIdentity } from '../data-dir/identity.ts';
 import type { AppliedPoint } from '../member-store.ts';
 import type { StateHash } from '../state-hash.ts';
 import { StorageCorruptionError } from '../storage-errors.ts';
 import { openRecord } from './record.ts';
 import { outageGraceOf } from '../../lib/outage-grace.ts';
-
-/** Which stored copy (generation) of the state and log is in use, and the entry after which its log starts. */
-export interface ActiveGeneration {
-  readonly generation: number;
-  readonly logStart: SnapshotMeta;
-}
 
 /** The state hash, and whether it diverged from the peers'. Both are stored with the last applied index. */
 export interface StateMark {
@@ -62,21 +55,12 @@ export function decodeRecord<T>(decode: (payload: Buffer) => T, key: Buffer, rec
 /** A reused encode buffer for the records that are written with every request. */
 const writer = new ReusedWriter(() => new BinaryWriter());
 
-export function encodeHardState(hardState: HardState): Uint8Array {
-  const message = hardStateMessage(hardState);
-  return writer.encodeBytes((to) => raftProto.HardState.encode(message, to));
-}
-
-export function decodeHardState(payload: Buffer): HardState {
-  return hardStateFrom(raftProto.HardState.decode(payload));
-}
-
 export function hardStateMessage({ term, vote, commit }: HardState): raftProto.HardState {
   return { term: BigInt(term), vote, commit: BigInt(commit) };
 }
 
 export function hardStateFrom({ term, vote, commit }: raftProto.HardState): HardState {
-  return { term: safe(term), vote, commit: safe(commit) };
+  return { term: safeInteger(term), vote, commit: safeInteger(commit) };
 }
 
 export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: StateMark = UNMARKED): Uint8Array {
@@ -95,13 +79,19 @@ export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: State
 
 export function decodeApplied(payload: Buffer): AppliedPoint {
   const { index, term, conf, revision, level } = storageProto.AppliedPoint.decode(payload);
-  return { index: safe(index), term: safe(term), conf: confFrom(conf), revision: safe(revision), level };
+  return {
+    index: safeInteger(index),
+    term: safeInteger(term),
+    conf: confFrom(conf),
+    revision: safeInteger(revision),
+    level,
+  };
 }
 
 /** Decodes the state's hash and the index at which it diverged, if any, from the record of the last applied entry. */
 export function decodeMark(payload: Buffer): StateMark {
   const { sum, refutedIndex } = storageProto.AppliedPoint.decode(payload);
-  return { sum: sum && stateHashFrom(sum), divergedIndex: safe(refutedIndex) };
+  return { sum: sum && stateHashFrom(sum), divergedIndex: safeInteger(refutedIndex) };
 }
 
 /** Converts a state hash to the protobuf message that is both stored and sent to peers. */
@@ -110,7 +100,7 @@ export function stateHashMessage({ origin, sum }: StateHash): storageProto.State
 }
 
 export function stateHashFrom({ origin, sum }: storageProto.StateSum): StateHash {
-  return { origin: safe(origin), sum };
+  return { origin: safeInteger(origin), sum };
 }
 
 export function encodeMember(member: MemberRecord): Uint8Array {
@@ -150,50 +140,22 @@ export function decodeLease(payload: Buffer): LeaseInfo {
     storageProto.StoredLease.decode(payload);
   const lease = {
     id,
-    ttlMs: safe(ttlMs),
-    remainingMs: safe(remainingMs),
-    grantedIndex: safe(grantedIndex),
+    ttlMs: safeInteger(ttlMs),
+    remainingMs: safeInteger(remainingMs),
+    grantedIndex: safeInteger(grantedIndex),
     ...outageGraceOf({ outageGraceMs }),
   };
   if (client !== '') return { ...lease, client };
-  return owner === 0n ? lease : { ...lease, owner: safe(owner) };
+  return owner === 0n ? lease : { ...lease, owner: safeInteger(owner) };
 }
 
-export function encodeActive({ generation, logStart }: ActiveGeneration): Uint8Array {
-  return Buffer.concat([uint32(generation), raftProto.SnapshotMeta.encode(snapshotMetaMessage(logStart)).finish()]);
-}
-
-export function decodeActive(payload: Buffer): ActiveGeneration {
-  return {
-    generation: payload.readUInt32BE(0),
-    logStart: snapshotMetaFrom(raftProto.SnapshotMeta.decode(payload.subarray(4))),
-  };
-}
-
-/** The size of the record with the member and cluster IDs in store format 1, which lacks the feature level field. */
-const FIRST_IDENTITY_BYTES = 20;
-
-export function encodeIdentity({ clusterId, memberId }: MemberIdentity, { format, level }: StoreVersion): Uint8Array {
-  const known = Buffer.concat([uint32(format), uint64(clusterId), uint64(memberId)]);
-  return format === FIRST_FORMAT ? known : Buffer.concat([known, uint32(level)]);
-}
-
-export function decodeIdentity(payload: Buffer): MemberIdentity & StoreVersion {
-  return {
-    format: payload.readUInt32BE(0),
-    clusterId: payload.readBigUInt64BE(4),
-    memberId: payload.readBigUInt64BE(12),
-    level: payload.length > FIRST_IDENTITY_BYTES ? payload.readUInt32BE(FIRST_IDENTITY_BYTES) : 0,
-  };
-}
-
-/** Encodes a record that consists of one integer: the boot count or the compacted revision. */
+/** Encodes a record that consists of one integer, such as the compacted revision. */
 export function encodeNumber(value: number): Uint8Array {
   return uint64(BigInt(value));
 }
 
 export function decodeNumber(payload: Buffer): number {
-  return safe(payload.readBigUInt64BE(0));
+  return safeInteger(payload.readBigUInt64BE(0));
 }
 
 export function encodeSnapshotHeader({ formatVersion, clusterId, meta, revision }: SnapshotHeader): Uint8Array {
@@ -203,7 +165,7 @@ export function encodeSnapshotHeader({ formatVersion, clusterId, meta, revision 
 
 export function decodeSnapshotHeader(payload: Buffer): SnapshotHeader {
   const { formatVersion, clusterId, meta, revision } = storageProto.SnapshotHeader.decode(payload);
-  return { formatVersion, clusterId, meta: snapshotMetaFrom(meta), revision: safe(revision) };
+  return { formatVersion, clusterId, meta: snapshotMetaFrom(meta), revision: safeInteger(revision) };
 }
 
 export function encodeSnapshotTrailer({ records, bytes, crc }: SnapshotTrailer): Uint8Array {
@@ -212,8 +174,8 @@ export function encodeSnapshotTrailer({ records, bytes, crc }: SnapshotTrailer):
 
 export function decodeSnapshotTrailer(payload: Buffer): SnapshotTrailer {
   return {
-    records: safe(payload.readBigUInt64BE(0)),
-    bytes: safe(payload.readBigUInt64BE(8)),
+    records: safeInteger(payload.readBigUInt64BE(0)),
+    bytes: safeInteger(payload.readBigUInt64BE(8)),
     crc: payload.readUInt32BE(16),
   };
 }
@@ -225,7 +187,7 @@ export function snapshotMetaMessage({ term, index, conf }: SnapshotMeta): raftPr
 
 export function snapshotMetaFrom(message: raftProto.SnapshotMeta | undefined): SnapshotMeta {
   if (message === undefined) throw new RangeError('the snapshot point is missing');
-  return { term: safe(message.term), index: safe(message.index), conf: confFrom(message.conf) };
+  return { term: safeInteger(message.term), index: safeInteger(message.index), conf: confFrom(message.conf) };
 }
 
 export function confMessage({ voters, learners }: ConfState): raftProto.ConfState {
@@ -235,12 +197,6 @@ export function confMessage({ voters, learners }: ConfState): raftProto.ConfStat
 export function confFrom(message: raftProto.ConfState | undefined): ConfState {
   if (message === undefined) throw new RangeError('the configuration is missing');
   return { voters: message.voters, learners: message.learners };
-}
-
-/** Converts an index, term or revision to a number. Throws RangeError unless it is a non-negative safe integer. */
-function safe(value: bigint): number {
-  if (value < 0n || value > BigInt(Number.MAX_SAFE_INTEGER)) throw new RangeError(`${value} is not a safe integer`);
-  return Number(value);
 }
 
 function uint32(value: number): Buffer {

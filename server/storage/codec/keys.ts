@@ -1,21 +1,18 @@
 /**
- * The key layout of a member's database. Numbers are big-endian, so that keys sort in numeric order.
+ * The layout of the engine's keys. Numbers are big-endian, so that keys sort in numeric order.
  *
- *   'm' name                            local metadata: identity, hard state, boot count, active generation
- *   'l' generation u32, index u64       the Raft log
  *   's' generation u32, table u8, ...   the replicated state: applied point, compacted revision, members,
  *                                       revisions, leases, sessions and replies, grants, users and roles, alarms
  *
- * A generation is one copy of the replicated state together with its log. Installing a snapshot starts a new
- * generation, and the record 'mActive' names the one in use. The state of a generation is one contiguous key range that
- * starts with the applied point, so a single iterator reads a consistent view of it.
+ * A generation is one copy of the replicated state. Installing a snapshot starts a new generation, and the log's metadata
+ * names the one in use. A generation is one contiguous key range that starts with the applied point, so a single iterator
+ * reads a consistent view of it.
  */
 import { WireWriter } from '../../lib/wire-writer.ts';
-import type { LogIndex, NodeId } from '../../raft/types.ts';
+import type { NodeId } from '../../raft/types.ts';
 import type { Revision } from '../../state/model/result.ts';
 import type { KeyRange } from '../engine/engine.ts';
 
-const LOG_PREFIX = 0x6c;
 const STATE_PREFIX = 0x73;
 const GENERATION_END = 5;
 /** The offset in a state record's key after the 's' prefix and the u32 that numbers the copy of the state. */
@@ -40,46 +37,11 @@ export const stateTable = {
 } as const;
 const TABLE_END = 15;
 
-export const metaKey = {
-  identity: Buffer.from('mIdentity'),
-  hardState: Buffer.from('mHardState'),
-  boot: Buffer.from('mBoot'),
-  /**
-   * Holds the number of the state's active copy (generation) and the start of its Raft log. They share one record so
-   * that they change atomically.
-   */
-  active: Buffer.from('mActive'),
-} as const;
-
 export const everyKey: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };
 export const everyStateKey: KeyRange = { gte: Buffer.from([STATE_PREFIX]), lt: Buffer.from([STATE_PREFIX + 1]) };
-export const everyLogKey: KeyRange = { gte: Buffer.from([LOG_PREFIX]), lt: Buffer.from([LOG_PREFIX + 1]) };
 
 /** The shared buffer for encoding a key on its own, as opposed to a key together with its value. */
 const writer = new WireWriter();
-
-export const LOG_KEY_BYTES = GENERATION_END + 8;
-
-export function writeLogKey(to: WireWriter, generation: number, index: LogIndex): void {
-  to.byte(LOG_PREFIX);
-  to.uint32BE(generation);
-  to.uint64BE(index);
-}
-
-export function logKey(generation: number, index: LogIndex): Buffer {
-  writer.begin(LOG_KEY_BYTES);
-  writeLogKey(writer, generation, index);
-  return writer.take();
-}
-
-export function logIndexOf(key: Buffer): LogIndex {
-  return readUint64(key, GENERATION_END);
-}
-
-/** Returns the key range of the log entries from index `first` on, in one stored copy (generation) of the log. */
-export function logRange(generation: number, first: LogIndex): KeyRange {
-  return { gte: logKey(generation, first), lt: logKey(generation + 1, 0) };
-}
 
 /**
  * Returns the subkey of a state record: its key without the prefix and the number of the state's copy (generation).

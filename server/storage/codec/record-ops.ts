@@ -1,13 +1,9 @@
 /** Builds the engine operation that puts or deletes one record, with its key, payload and checksum. */
 import { WireWriter } from '../../lib/wire-writer.ts';
-import type { Entry, HardState, LogIndex } from '../../raft/types.ts';
 import type { PutRevision, StateWrite } from '../../state/model/result.ts';
-import type { ActiveGeneration } from './codec.ts';
 import * as codec from './codec.ts';
 import type { EngineOp } from '../engine/engine.ts';
-import type { StoreVersion } from '../formats.ts';
-import type { MemberIdentity } from '../data-dir/identity.ts';
-import { entrySize, writeEntry } from './entry-codec.ts';
+import type { AppliedPoint } from '../member-store.ts';
 import { encodeAlarm, subkeyOfAlarm } from './alarm-records.ts';
 import { encodeAuthSettings, encodeRole, encodeUser } from './auth-codec.ts';
 import { encodeGrant, encodeGrantClock } from './grant-codec.ts';
@@ -19,20 +15,8 @@ import { encodeReply, encodeSession, encodeSessionClock } from './session-codec.
 /** The keys and records of a batch share this writer's buffers, and are garbage collected together. */
 const writer = new WireWriter();
 
-export function hardStateOp(hardState: HardState): EngineOp {
-  return metaPut(keys.metaKey.hardState, codec.encodeHardState(hardState));
-}
-
-export function identityOp(identity: MemberIdentity, version: StoreVersion): EngineOp {
-  return metaPut(keys.metaKey.identity, codec.encodeIdentity(identity, version));
-}
-
-export function activeOp(active: ActiveGeneration): EngineOp {
-  return metaPut(keys.metaKey.active, codec.encodeActive(active));
-}
-
-export function metaPut(key: Buffer, payload: Uint8Array): EngineOp {
-  return { type: 'put', key, value: frameRecord(key, payload) };
+export function appliedOp(generation: number, applied: AppliedPoint, mark?: codec.StateMark): EngineOp {
+  return statePut(generation, keys.appliedSubkey, codec.encodeApplied(applied, mark));
 }
 
 export function statePut(generation: number, subkey: Buffer, payload: Uint8Array): EngineOp {
@@ -90,15 +74,6 @@ export function stateOp(generation: number, write: StateWrite): EngineOp {
   }
 }
 
-export function entryOp(generation: number, entry: Entry): EngineOp {
-  writer.begin(keys.LOG_KEY_BYTES + CRC_BYTES + entrySize(entry));
-  keys.writeLogKey(writer, generation, entry.index);
-  const key = writer.take();
-  writer.uint32BE(0);
-  writeEntry(writer, entry);
-  return { type: 'put', key, value: sealRecord(key, writer.take()) };
-}
-
 function revisionOp(generation: number, write: PutRevision): EngineOp {
   writer.begin(keys.REVISION_KEY_BYTES + CRC_BYTES + revisionSizeMax(write));
   keys.writeRevisionKey(writer, generation, write.revision);
@@ -106,8 +81,4 @@ function revisionOp(generation: number, write: PutRevision): EngineOp {
   writer.uint32BE(0);
   writeRevision(writer, write);
   return { type: 'put', key, value: sealRecord(keys.stateSubkey(key), writer.take()) };
-}
-
-export function deleteEntryOp(generation: number, index: LogIndex): EngineOp {
-  return { type: 'del', key: keys.logKey(generation, index) };
 }

@@ -1,6 +1,6 @@
 /**
- * Frames every stored record as a CRC-32 of key and payload, followed by the payload. The engines' iterators do not
- * verify their own checksums. The CRC detects both flipped bits and a value that is stored under the wrong key.
+ * Frames every stored record as a CRC-32 of key and payload, followed by the payload. It also protects the record
+ * in memory and in a snapshot, and detects a value that is stored under the wrong key.
  */
 import { crc32 } from 'node:zlib';
 import { CRC32, CRC_START, crcOver } from '../../lib/crc.ts';

@@ -1,6 +1,7 @@
 /** Converts a batch of state writes to engine operations, and computes what each write adds to the state hash. */
 import type { SessionReply, StateWrite } from '../../state/model/result.ts';
-import type { EngineOp } from '../engine/engine.ts';
+import type { EngineOp, Pause } from '../engine/engine.ts';
+import { inSlices, isOneSlice } from '../engine/slices.ts';
 import { stateOp } from './record-ops.ts';
 import { isPlain } from './session-codec.ts';
 import { hashRecord, hashWrite } from './write-hash.ts';
@@ -13,6 +14,26 @@ export function encode(generation: number, writes: readonly StateWrite[]): State
   encoded.add(writes);
   encoded.end();
   return encoded;
+}
+
+export function isLarge(writes: readonly StateWrite[]): boolean {
+  return !isOneSlice(writes, bytesOfWrite);
+}
+
+/** Like `encode`, for a large batch, which must not block the event loop. */
+export async function encodeInSlices(
+  generation: number,
+  writes: readonly StateWrite[],
+  pause: Pause = () => Promise.resolve(),
+): Promise<StateOps> {
+  const encoded = new StateOps(generation);
+  await inSlices(writes, bytesOfWrite, (slice) => encoded.add(slice), pause);
+  encoded.end();
+  return encoded;
+}
+
+function bytesOfWrite(write: StateWrite): number {
+  return write.kind === 'putRevision' ? write.kv.value.length : 0;
 }
 
 export class StateOps {

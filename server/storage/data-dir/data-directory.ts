@@ -1,29 +1,24 @@
-/**
- * A member's data directory. It has mode 0700 and holds the identity file and one subdirectory per engine, so that an
- * engine never opens another engine's files. This module never deletes anything.
- */
+/** A member's data directory. It has mode 0700, and holds the identity file and the store. This module deletes nothing. */
 import { constants, existsSync, readFileSync } from 'node:fs';
-import { access, chmod, mkdir, readFile, realpath, stat } from 'node:fs/promises';
+import { access, chmod, readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { replaceFile } from '../../../common/platform/replace-file.ts';
-import { EngineError, type EngineName } from '../engine/engine.ts';
-import { holdsWrites } from '../engine/files/engine-files.ts';
-import { systemErrorCode, ifExists, syncDirectoryEntries } from '../files.ts';
+import { EngineError } from '../engine/engine.ts';
+import { systemErrorCode, ifExists, makeDurableFolder, syncDirectoryEntries } from '../files.ts';
 import { type IdentityFile, identityMissing, parseIdentity } from './identity.ts';
 import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.ts';
+import { holdsStore } from './store-folders.ts';
 
 export const IDENTITY_FILE = 'identity.json';
 const DIRECTORY_MODE = 0o700;
 const GROUP_AND_OTHER = 0o077;
 const OTHER = 0o007;
-export const ENGINES_ON_DISK = ['rocksdb', 'classic-level'] as const satisfies readonly EngineName[];
 /** A valid identity file is small, so a larger file is rejected without being read. */
 export const IDENTITY_BYTES_MAX = 65_536;
 
 export interface DataDirectory {
   readonly path: string;
   readonly identityFile: IdentityFile;
-  engineLocation(engine: EngineName): string;
 }
 
 type ChangeMode = (path: string, mode: number) => Promise<void>;
@@ -40,11 +35,11 @@ export async function openDataDirectory(
   checkAccess: CheckAccess = access,
 ): Promise<DataDirectory> {
   const path = resolve(directory);
-  await makeDurableDirectory(path);
+  await makeDirectory(path);
   await refuseReadOnly(path, checkAccess);
   await restrictAccess(path, changeMode, checkAccess);
   await refuseLostIdentity(path);
-  return { path, identityFile: identityFileIn(path), engineLocation: (engine) => join(path, engine) };
+  return { path, identityFile: identityFileIn(path) };
 }
 
 /** Returns the absolute path without symbolic links. The part of the path that does not exist yet stays as it is. */
@@ -62,18 +57,9 @@ export function identityFileIn(directory: string): IdentityFile {
   return { read: () => readSmallFile(path), write: (text) => writeSmallFile(path, text) };
 }
 
-async function makeDurableDirectory(path: string): Promise<void> {
-  const firstCreated = await makeDirectory(path);
-  if (firstCreated === undefined) return;
-  // A new directory survives a power failure only after its parent directory has been fsynced.
-  for (let made = path; made.length >= firstCreated.length; made = dirname(made))
-    await syncDirectoryEntries(dirname(made));
-}
-
-/** Creates `path` and its missing parents. Returns the topmost directory created, or undefined if `path` existed. */
-async function makeDirectory(path: string): Promise<string | undefined> {
+async function makeDirectory(path: string): Promise<void> {
   try {
-    return await mkdir(path, { recursive: true, mode: DIRECTORY_MODE });
+    await makeDurableFolder(path);
   } catch (error: unknown) {
     // These codes mean that the path leads to a file, or is a symlink to a volume that is not mounted.
     if (!['EEXIST', 'ENOTDIR', 'ENOENT', 'ELOOP'].includes(String(systemErrorCode(error)))) throw error;
@@ -114,15 +100,10 @@ ${process.getuid?.()} cannot make it a private data directory: give it to this u
   }
 }
 
-/**
- * Rejects a directory that has storage engine data but no identity file. The member would otherwise start as a new one,
- * possibly with a different storage engine.
- */
+/** Rejects a directory that has a store but no identity file. The member would otherwise start as a new one. */
 async function refuseLostIdentity(directory: string): Promise<void> {
   if ((await readSmallFile(join(directory, IDENTITY_FILE))) !== undefined) return;
-  for (const engine of ENGINES_ON_DISK) {
-    if (await holdsWrites(join(directory, engine))) throw identityMissing(directory);
-  }
+  if (await holdsStore(directory)) throw identityMissing(directory);
 }
 
 /**

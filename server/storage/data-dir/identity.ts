@@ -1,24 +1,22 @@
 /**
- * The identity file, identity.json, records which member owns the data directory and which engine created it. An engine
- * that has lost its files opens as an empty database without an error. Only this file shows that such a member is not
- * new.
+ * The identity file, identity.json, records which member owns the data directory. A store that has lost all of its files
+ * looks like a new one. Only this file shows that such a member is not new.
  */
+import { assert } from '../../../common/assert.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { EngineName } from '../engine/engine.ts';
-import { type BootstrapDisks, hasSmallRevisions, isDated, seedsClusterId } from './bootstrap-disks.ts';
+import { type BootstrapDisks, isDated } from './bootstrap-disks.ts';
 import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.ts';
 
-/** The format version of the identity file. The database is versioned separately, in formats.ts. */
-const IDENTITY_FORMAT = 1;
-/** The format version while a restore is pending. */
-const PENDING_RESTORE_FORMAT = 2;
-/** The format version while a member waits for a majority, is held by a conflict, or bootstraps with small revisions. */
-const HELD_FORMAT = 3;
-/** The format version of a removed member, and during a bootstrap whose cluster ID derives from the disk IDs. */
-const LASTING_FORMAT = 4;
-/** The format version of a member with a `logFault`. */
-const FAULTY_LOG_FORMAT = 5;
+/**
+ * The format version of the identity file, and of the directory's layout. Releases up to 0.11.0 wrote 1 to 5, and refuse
+ * this one. The store's records are versioned separately, in formats.ts.
+ */
+const IDENTITY_FORMAT = 6;
 const FORCED_FROM_MAX = 16;
+
+/** The engines of releases up to 0.11.0, which kept the whole store in a folder of that name. */
+export const OLD_ENGINES = ['rocksdb', 'classic-level'] as const;
+export type OldEngine = (typeof OLD_ENGINES)[number];
 
 export interface MemberIdentity {
   readonly clusterId: bigint;
@@ -79,13 +77,16 @@ const LOG_FAULTS = ['otherHistory', 'lostEntries'] as const;
 export type LogFault = (typeof LOG_FAULTS)[number];
 
 export interface StoredIdentity extends MemberIdentity {
-  readonly engine: EngineName;
+  /** Set if the store is still in the folder of this engine. Such an identity is never written. */
+  readonly oldEngine?: OldEngine | undefined;
+  /** Set from the conversion of the store until the folder of this engine is deleted. */
+  readonly convertedFrom?: OldEngine | undefined;
   /**
    * How far the directory is initialized. The member casts no vote and acknowledges no write before `ready`.
    * - `founding`: peers know this disk's ID, and the directory holds nothing else.
-   * - `creating`: the initial state may not be durable in the engine yet.
+   * - `creating`: the initial state may not be durable yet.
    * - `restoring`: the directory holds part of a backup, and no member may start from it.
-   * - `joining`: a restore ran here, but another member founded the cluster. The engine's files are void.
+   * - `joining`: a restore ran here, but another member founded the cluster. The store's files are void.
    */
   readonly phase: 'founding' | 'creating' | 'restoring' | 'joining' | 'ready';
   /** Set from a restore until this member has founded or joined the new cluster. */
@@ -110,11 +111,10 @@ export interface StoredIdentity extends MemberIdentity {
 /** Returns the identity of a member that bootstraps or joins a cluster, and has no store yet. */
 export function foundingIdentity(
   { clusterId, memberId }: MemberIdentity,
-  engine: EngineName,
   bootstrapDisks: BootstrapDisks,
   guard?: ClusterGuard,
 ): StoredIdentity {
-  return { clusterId, memberId, engine, phase: 'founding', bootstrapDisks, isAlone: false, guard };
+  return { clusterId, memberId, phase: 'founding', bootstrapDisks, isAlone: false, guard };
 }
 
 /** Returns the identity after `--force-new-cluster` has made the member the only one of the cluster `clusterId`. */
@@ -169,13 +169,14 @@ export function updateIdentity(file: IdentityFile, changes: Partial<StoredIdenti
 }
 
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {
-  const { clusterId, memberId, engine, phase, bootstrapDisks, isAlone, isRemoved, pendingRestore, guard } = identity;
+  assert(identity.oldEngine === undefined, 'the new format would hide a store that is not converted');
+  const { clusterId, memberId, phase, bootstrapDisks, isAlone, isRemoved, pendingRestore, guard } = identity;
   const content = {
-    formatVersion: formatOf(identity),
+    formatVersion: IDENTITY_FORMAT,
     clusterId,
     memberId,
-    engine,
     phase,
+    convertedFrom: identity.convertedFrom,
     pendingRestore,
     guard,
     ...(isAlone && { isAlone }),
@@ -190,14 +191,6 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
   };
   const withHexIds = (_: string, value: unknown): unknown => (typeof value === 'bigint' ? hexId(value) : value);
   await file.write(`${JSON.stringify(content, withHexIds, 2)}\n`);
-}
-
-function formatOf({ phase, pendingRestore, guard, bootstrapDisks, isRemoved, logFault }: StoredIdentity): number {
-  if (logFault !== undefined) return FAULTY_LOG_FORMAT;
-  if (isRemoved === true || (phase !== 'ready' && seedsClusterId(bootstrapDisks))) return LASTING_FORMAT;
-  if (phase !== 'ready' && hasSmallRevisions(bootstrapDisks)) return HELD_FORMAT;
-  if (pendingRestore?.waitsFor === 'majority' || guard?.conflict !== undefined) return HELD_FORMAT;
-  return pendingRestore !== undefined || phase === 'joining' ? PENDING_RESTORE_FORMAT : IDENTITY_FORMAT;
 }
 
 /** Returns the identity.json field for the disk IDs of the initial members: `datedFounders` if all contain a timestamp. */
@@ -215,8 +208,8 @@ export function parseIdentity(text: string): StoredIdentity {
   const fields = parseObject(text);
   const found = fields['formatVersion'];
   if (typeof found !== 'number') throw unreadable('formatVersion is not a number');
-  if (![IDENTITY_FORMAT, PENDING_RESTORE_FORMAT, HELD_FORMAT, LASTING_FORMAT, FAULTY_LOG_FORMAT].includes(found)) {
-    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} to ${FAULTY_LOG_FORMAT} only`;
+  if (!Number.isInteger(found) || found < 1 || found > IDENTITY_FORMAT) {
+    const message = `identity.json of the data directory has format version ${found}, this release reads 1 to ${IDENTITY_FORMAT} only`;
     throw new DataDirectoryError('FORMAT_UNKNOWN', message);
   }
   const phase = parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'joining', 'ready']);
@@ -224,7 +217,8 @@ export function parseIdentity(text: string): StoredIdentity {
   return {
     clusterId: parseId(fields, 'clusterId'),
     memberId: parseId(fields, 'memberId'),
-    engine: parseChoice(fields, 'engine', ['rocksdb', 'classic-level', 'memory']),
+    ...(found < IDENTITY_FORMAT && { oldEngine: parseChoice(fields, 'engine', OLD_ENGINES) }),
+    ...(fields['convertedFrom'] !== undefined && { convertedFrom: parseChoice(fields, 'convertedFrom', OLD_ENGINES) }),
     phase,
     ...((phase === 'joining' || pending !== undefined) && { pendingRestore: parsePendingRestore(pending) }),
     ...(fields['guard'] !== undefined && { guard: parseGuard(Object(fields['guard'])) }),

@@ -1,8 +1,10 @@
 /**
- * The Engine interface: an ordered key-value store with atomic batches. RocksDB, classic-level and the in-memory engine
- * of tests and the simulator implement it, and one contract suite runs against all of them.
+ * The Engine interface: an ordered key-value store with atomic batches, which holds the replicated state. RocksDB and the
+ * in-memory engines of tests and the simulator implement it, and one contract suite runs against them.
  */
+import type { MessagePort } from 'node:worker_threads';
 import { CodedError } from '../coded-error.ts';
+import { isDiskFull } from '../files.ts';
 
 export type EngineOp =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
@@ -10,13 +12,12 @@ export type EngineOp =
 
 /** Limits on a single call. A call that exceeds one is rejected with INVALID_ARGUMENT and changes nothing. */
 export const engineLimits = {
-  keyBytesMax: 64 * 1024,
+  /** RocksDB's binding has this much room for a key, or for both bounds of a range together. */
+  keyBytesMax: 4096,
   valueBytesMax: 64 * 1024 * 1024,
   /** The total size of a batch's keys and values. It is far above the size of a Raft Ready or snapshot chunk. */
   batchBytesMax: 256 * 1024 * 1024,
   batchOpsMax: 1_000_000,
-  /** Maximum batches queued behind the write in flight. Callers await their writes, so only a bug reaches this. */
-  waitingBatchesMax: 4096,
   getKeysMax: 10_000,
   iterateEntriesMax: 10_000,
   /** An iterator ends a page of results once it reaches this size, which bounds memory use with large values. */
@@ -29,33 +30,32 @@ export interface KeyRange {
   readonly lt: Buffer;
 }
 
-export type EngineName = 'rocksdb' | 'classic-level' | 'memory';
-
 /** Throttles long-running work, which awaits it about once per MiB. If it rejects, the work is aborted. */
 export type Pause = () => Promise<void>;
 
 export interface Engine {
-  readonly name: EngineName;
-  /** The directory of the database files, or undefined for an in-memory engine. */
-  readonly location: string | undefined;
+  readonly name: 'rocksdb' | 'memory';
+  /** Undefined for an engine without files. */
+  readonly files: EngineFiles | undefined;
   /**
-   * Opens and locks the database. Rejects with EngineError LOCKED if it is open elsewhere. An Engine object can be
-   * opened only once, and cannot be reopened after `close`.
+   * Locks and opens the database. Rejects with EngineError LOCKED if it is open elsewhere. An Engine object can be opened
+   * only once. With `isReadOnly`, the engine accepts no write and changes no data until `enableWrites`.
    */
-  open(): Promise<void>;
-  /** Rejects with LOCKED if the database is open elsewhere, without opening it. An engine without files lacks this method. */
-  refuseLocked?(): Promise<void>;
-  /** Waits for the calls in flight, then closes the database. Later calls reject with CLOSED. */
+  open(options?: { readonly isReadOnly: boolean }): Promise<void>;
+  /** Call it while no read is in flight and no iterator is open. */
+  enableWrites(): Promise<void>;
+  /** Waits for the calls in flight, then closes the database. Writes after the last `flush` may be lost. Never rejects. */
   close(): Promise<void>;
   /**
-   * Writes one atomic batch. Batches take effect in call order. With `sync`, it resolves when this batch and all
-   * earlier ones are durable. Without, it resolves when reads see the batch. After a power failure the engine holds a
-   * prefix of the batches, never a later batch without an earlier one.
+   * Writes one atomic batch, and resolves when reads see it. Batches take effect in call order. After a crash the engine
+   * holds a prefix of the batches, which includes all before the last `flush`.
    *
-   * After a failed write all later writes reject too, because a failed fsync cannot be retried. The exception is
-   * INVALID_ARGUMENT, which changes nothing. The engine takes ownership of the buffers, so do not modify them.
+   * The engine may write in the background, and then reports a failure to a later call. After a failed write or flush,
+   * all later ones reject too. The exception is INVALID_ARGUMENT, which changes nothing. Do not modify the buffers.
    */
-  write(ops: readonly EngineOp[], options: { readonly sync: boolean }): Promise<void>;
+  write(ops: readonly EngineOp[]): Promise<void>;
+  /** Resolves when all earlier writes are durable. Later writes do not wait for it. */
+  flush(): Promise<void>;
   get(key: Buffer): Promise<Buffer | undefined>;
   /** Returns the values in the order of `keys`, with undefined for a missing key. */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>;
@@ -64,29 +64,37 @@ export interface Engine {
    * visible either completely or not at all. Throws EngineError synchronously.
    */
   iterate(range: KeyRange): EngineIterator;
+  /**
+   * Opens `count` iterators over one snapshot for another thread, which reads them with `sharedIterators`. Closing the port
+   * closes them. Returns undefined if only this thread can read the engine.
+   */
+  share(range: KeyRange, count: number): MessagePort | undefined;
   /** Compacts the range to reclaim disk space after large deletes. Never needed for correctness. */
   compactRange(range: KeyRange): Promise<void>;
-  /** Returns the disk usage of the engine in bytes, including its WAL. */
+  /** Returns the disk usage of the engine in bytes. */
   allocatedBytes(): Promise<number>;
-  /** Scrubs the open database: verifies the checksums of its table files, and rejects with CORRUPTION on a mismatch. */
+  /** Scrubs the open database: verifies the checksums of its files, and rejects with CORRUPTION on a mismatch. */
   checkFiles(pause: Pause): Promise<void>;
-  /**
-   * Describes a file that the next `open` needs, and that is missing, short or inaccessible. Rejects with CORRUPTION if the
-   * files are no longer this engine's. An engine without files lacks this method and the following ones.
-   */
-  findDamage?(): Promise<Damage | undefined>;
-  /** Rewrites a missing or empty file whose content is certain, and returns its path. */
-  repairFiles?(): Promise<string | undefined>;
-  /** Flushes the writes of a damaged WAL to a table, if that is safe. A write that finds such damage does so itself. */
-  repairWal?(): Promise<void>;
-  /** Whether the lock file was deleted or replaced, so that another process could open the database. */
-  hasLostLock?(): boolean;
 }
 
-/** A file that the next `open` needs, and that is missing, short or inaccessible. */
+/** Detects what other programs do to the files of an open engine. */
+export interface EngineFiles {
+  /** Whether the lock file was deleted or replaced, so that another process could open the database. */
+  readonly hasLostLock: boolean;
+  /** Throws CORRUPTION if the database's folder was deleted, moved, replaced, or opened by another process. It is cheap. */
+  assertInPlace(): void;
+  /** Describes a file that the next `open` needs, and that is missing, short or inaccessible. Rejects like `assertInPlace`. */
+  findDamage(): Promise<Damage | undefined>;
+  /** Rewrites a damaged file whose content is known, and returns its path. */
+  repair(): Promise<string | undefined>;
+  /** Returns whether the disk has room for a flush. A flush that fails ends the member. */
+  hasRoom(): Promise<boolean>;
+}
+
+/** A file that the next start needs, and that is missing, short or inaccessible. */
 export interface Damage {
   readonly description: string;
-  /** False if only write access is lost, or only a WAL is damaged, which an open engine never reads. */
+  /** False if the open engine can still read all of the state. */
   readonly affectsReads: boolean;
 }
 
@@ -105,6 +113,13 @@ export interface EngineIterator {
 export type EngineErrorCode =
   'LOCKED' | 'CLOSED' | 'NO_SPACE' | 'CORRUPTION' | 'IO' | 'INVALID_ARGUMENT' | 'UNSUPPORTED';
 
+/** An error of the engine or of the log's files. */
 export class EngineError extends CodedError<EngineErrorCode> {
   override readonly name = 'EngineError';
+}
+
+export function asEngineError(error: unknown): EngineError {
+  if (error instanceof EngineError) return error;
+  const code = isDiskFull(error) ? 'NO_SPACE' : 'IO';
+  return new EngineError(code, `a file operation failed: ${String(error)}`, { cause: error });
 }

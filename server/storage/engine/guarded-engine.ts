@@ -1,78 +1,46 @@
 /**
- * Wraps an EngineBinding and validates every call. The native bindings crash the process if called before open or after
- * close, write garbage for a key that is not a Buffer, and treat an empty bound as no bound. The wrapper never
- * interprets keys or values and never retries.
+ * Wraps an EngineBinding and validates every call, so that the engines of tests reject what RocksDB would mishandle. The
+ * wrapper never interprets keys or values and never retries.
  */
+import type { MessagePort } from 'node:worker_threads';
 import type { EngineBinding } from './engine-binding.ts';
-import { EngineError, engineLimits } from './engine.ts';
-import type { Damage, Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.ts';
-import type { DiskCalls } from '../disk-calls.ts';
-import { syncFolder } from '../files.ts';
-import { repeatedOp } from './files/wal-sequence.ts';
-import { asEngineError, WriteQueue } from './write-queue.ts';
+import { asEngineError, EngineError, engineLimits } from './engine.ts';
+import type { Engine, EngineFiles, EngineIterator, EngineOp, KeyRange, Pair, Pause } from './engine.ts';
 
-type Status = 'new' | 'opening' | 'open' | 'closed';
-
-export interface EngineOptions {
-  /** Tracks all writes and point reads, to detect a stalled disk. */
-  readonly calls?: DiskCalls;
-  /**
-   * Bulk load mode, for restores: batches are not fsynced unless `sync` is set, and `close` makes all data durable.
-   * The data must not be relied on before that.
-   */
-  readonly isBulkLoad?: boolean;
-  /** Called with a description of the damage after the engine has repaired its WAL. */
-  readonly onWalRepaired?: (description: string) => void;
-}
+type Status = 'new' | 'opening' | 'readOnly' | 'open' | 'closed';
 
 export class GuardedEngine implements Engine {
+  readonly name: Engine['name'];
+  readonly files: EngineFiles | undefined;
   readonly #binding: EngineBinding;
-  readonly #queue: WriteQueue;
-  readonly #calls: DiskCalls | undefined;
-  readonly #isBulkLoad: boolean;
-  /** The reads and compactions in flight, which `close` waits for. These promises never reject. */
+  /** The calls in flight, which `close` waits for. */
   readonly #inFlight = new Set<Promise<unknown>>();
   readonly #iterators = new Set<GuardedIterator>();
   #status: Status = 'new';
-  #opening: Promise<void> | undefined;
+  #isBindingOpen = false;
+  /** A failed write or flush is never retried, because the content of the disk is then unknown. */
+  #failure: EngineError | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(binding: EngineBinding, { calls, isBulkLoad = false }: EngineOptions = {}) {
+  constructor(binding: EngineBinding) {
     this.#binding = binding;
-    this.#calls = calls;
-    this.#isBulkLoad = isBulkLoad;
-    this.#queue = new WriteQueue((batches, sync, repeated) => {
-      const write = binding.write(batches, sync, repeated);
-      return calls === undefined ? write : calls.write(write, sync);
-    }, isBulkLoad);
+    this.name = binding.name;
+    this.files = binding.files;
   }
 
-  get name(): EngineName {
-    return this.#binding.name;
-  }
-
-  get location(): string | undefined {
-    return this.#binding.location;
-  }
-
-  async open(): Promise<void> {
+  async open({ isReadOnly } = { isReadOnly: false }): Promise<void> {
     if (this.#status === 'closed') throw closedError('open', this.#status);
     if (this.#status !== 'new') throw new EngineError('INVALID_ARGUMENT', 'open was called before');
-    this.#status = 'opening';
-    this.#opening = this.#binding.open();
-    try {
-      await this.#opening;
-    } catch (error: unknown) {
-      this.#status = 'closed';
-      this.#closing = Promise.resolve();
-      throw asEngineError(error);
-    }
-    // Keep the status if `close` was called while the binding was opening.
-    if (this.#status === 'opening') this.#status = 'open';
+    await this.#change(isReadOnly ? 'readOnly' : 'open', async () => {
+      await this.#binding.open();
+      this.#isBindingOpen = true;
+      if (!isReadOnly) await this.#binding.enableWrites();
+    });
   }
 
-  async refuseLocked(): Promise<void> {
-    await this.#binding.refuseLocked?.();
+  async enableWrites(): Promise<void> {
+    this.#assertOpen('enableWrites');
+    if (this.#status === 'readOnly') await this.#change('open', () => this.#binding.enableWrites());
   }
 
   close(): Promise<void> {
@@ -80,11 +48,15 @@ export class GuardedEngine implements Engine {
     return this.#closing;
   }
 
-  async write(ops: readonly EngineOp[], options: { readonly sync: boolean }): Promise<void> {
-    this.#assertOpen('write');
-    const bytes = checkBatch(ops);
-    if (this.#calls !== undefined) this.#calls.writtenBytes += bytes;
-    return this.#queue.enqueue(ops, bytes, options.sync);
+  async write(ops: readonly EngineOp[]): Promise<void> {
+    this.#assertWritable('write');
+    checkBatch(ops);
+    if (ops.length > 0) await this.#trackWrite(this.#binding.write(ops));
+  }
+
+  async flush(): Promise<void> {
+    this.#assertWritable('flush');
+    await this.#trackWrite(this.#binding.flush());
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
@@ -96,9 +68,7 @@ export class GuardedEngine implements Engine {
     this.#assertOpen('getMany');
     checkLimit('keys of a read', keys.length, engineLimits.getKeysMax);
     for (const key of keys) checkKey(key);
-    if (keys.length === 0) return [];
-    const read = this.#binding.getMany(keys);
-    return this.#track(this.#calls?.watch(read) ?? read);
+    return keys.length === 0 ? [] : this.#track(this.#binding.getMany(keys));
   }
 
   iterate(range: KeyRange): EngineIterator {
@@ -111,8 +81,14 @@ export class GuardedEngine implements Engine {
     return iterator;
   }
 
+  share(range: KeyRange, count: number): MessagePort | undefined {
+    this.#assertOpen('share');
+    checkRange(range);
+    return this.#binding.share?.(range, count);
+  }
+
   async compactRange(range: KeyRange): Promise<void> {
-    this.#assertOpen('compactRange');
+    this.#assertWritable('compactRange');
     checkRange(range);
     return this.#track(this.#binding.compactRange(range));
   }
@@ -127,74 +103,54 @@ export class GuardedEngine implements Engine {
     return this.#track(this.#binding.checkFiles(pause));
   }
 
-  async findDamage(): Promise<Damage | undefined> {
-    this.#assertOpen('findDamage');
-    return this.#track(Promise.resolve(this.#binding.findDamage?.()));
-  }
-
-  async repairFiles(): Promise<string | undefined> {
-    this.#assertOpen('repairFiles');
-    return this.#track(Promise.resolve(this.#binding.repairFiles?.()));
-  }
-
-  async repairWal(): Promise<void> {
-    this.#assertOpen('repairWal');
-    const isDue = await this.#track(Promise.resolve(this.#binding.prepareWalRepair?.()));
-    // The repair is part of a write, so that the queue holds back all others. This write changes no key.
-    if (isDue === true) await this.write([repeatedOp(0)], { sync: true });
-  }
-
-  hasLostLock(): boolean {
-    return this.#binding.hasLostLock?.() ?? false;
+  /** Runs a step of opening. If it fails, the engine is closed. */
+  async #change(status: Status, step: () => Promise<void>): Promise<void> {
+    this.#status = 'opening';
+    try {
+      await this.#track(step());
+    } catch (error: unknown) {
+      await this.close();
+      throw error;
+    }
+    // Keep the status if `close` was called meanwhile.
+    if (this.#closing === undefined) this.#status = status;
   }
 
   async #close(): Promise<void> {
-    const wasNew = this.#status === 'new';
     this.#status = 'closed';
-    if (wasNew) return;
-    try {
-      await this.#opening;
-    } catch {
-      return; // The open failed and reported its error, so there is nothing to close.
-    }
-    await this.#queue.idle();
-    await Promise.all(this.#inFlight);
-    await Promise.all([...this.#iterators].map((iterator) => iterator.close()));
-    if (this.#binding.prepareWalRepair !== undefined) await this.#repairWalBeforeClose();
-    await this.#binding.close();
-    if (!this.#isBulkLoad || this.location === undefined) return;
-    await syncFolder(this.location).catch((error: unknown) => {
-      throw asEngineError(error);
-    });
-  }
-
-  /** The memtable has the only copy of the writes of a damaged WAL, and the engines discard it when they close. */
-  async #repairWalBeforeClose(): Promise<void> {
-    try {
-      await this.#binding.findDamage?.();
-      if ((await this.#binding.prepareWalRepair?.()) === true) await this.#queue.enqueue([repeatedOp(0)], 0, true);
-    } catch {
-      // The engine must release its lock in any case. The next start reports the damage that remains.
-    }
+    await Promise.allSettled(this.#inFlight);
+    await Promise.allSettled([...this.#iterators].map((iterator) => iterator.close()));
+    if (this.#isBindingOpen) await this.#binding.close();
   }
 
   async #track<T>(work: Promise<T>): Promise<T> {
-    const settled = work.then(
-      () => undefined,
-      () => undefined,
-    );
-    this.#inFlight.add(settled);
+    this.#inFlight.add(work);
     try {
       return await work;
     } catch (error: unknown) {
       throw asEngineError(error);
     } finally {
-      this.#inFlight.delete(settled);
+      this.#inFlight.delete(work);
     }
   }
 
+  #trackWrite(work: Promise<void>): Promise<void> {
+    return this.#track(work).catch((error: unknown) => {
+      this.#failure ??= asEngineError(error);
+      throw error;
+    });
+  }
+
   #assertOpen(call: string): void {
-    if (this.#status !== 'open') throw closedError(call, this.#status);
+    if (this.#status !== 'open' && this.#status !== 'readOnly') throw closedError(call, this.#status);
+  }
+
+  #assertWritable(call: string): void {
+    this.#assertOpen(call);
+    if (this.#status === 'readOnly') throw new EngineError('INVALID_ARGUMENT', `${call}: the engine is read-only`);
+    const cause = this.#failure;
+    if (cause !== undefined)
+      throw new EngineError(cause.code, `refused: an earlier write failed (${cause.message})`, { cause });
   }
 }
 
@@ -249,7 +205,7 @@ function closedError(call: string, status: Status): EngineError {
   return new EngineError('CLOSED', `${call}: ${text}`);
 }
 
-function checkBatch(ops: readonly EngineOp[]): number {
+function checkBatch(ops: readonly EngineOp[]): void {
   checkLimit('operations of a batch', ops.length, engineLimits.batchOpsMax);
   let bytes = 0;
   for (const op of ops) {
@@ -262,12 +218,12 @@ function checkBatch(ops: readonly EngineOp[]): number {
     }
   }
   checkLimit('bytes of a batch', bytes, engineLimits.batchBytesMax);
-  return bytes;
 }
 
 function checkRange({ gte, lt }: KeyRange): void {
   checkKey(gte);
   checkKey(lt);
+  checkLimit('bytes of the bounds of a range', gte.length + lt.length, engineLimits.keyBytesMax);
 }
 
 function checkKey(key: Buffer): void {
@@ -276,7 +232,7 @@ function checkKey(key: Buffer): void {
   checkLimit('bytes of a key', key.length, engineLimits.keyBytesMax);
 }
 
-/** Rejects a plain Uint8Array, which the bindings would store as the text "1,2,3". */
+/** Rejects a plain Uint8Array, which RocksDB's binding would store as the text "1,2,3". */
 function checkBuffer(what: string, bytes: unknown): void {
   if (!Buffer.isBuffer(bytes)) throw new EngineError('INVALID_ARGUMENT', `the ${what} is not a Buffer`);
 }

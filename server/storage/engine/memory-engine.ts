@@ -1,50 +1,40 @@
-/** The engine of in-memory members (`quorate dev`, tests, the simulator), with the real validation and write queue. */
+/** The engine of in-memory members (`quorate dev` and tests), with the real validation. */
+import { ownCopy } from '../../../common/own-copy.ts';
 import { byteStringFrom, bytesFrom, type ByteString } from '../../lib/bytes.ts';
 import type { EngineBinding } from './engine-binding.ts';
 import { type EngineIterator, engineLimits, type EngineOp, type KeyRange, type Pair } from './engine.ts';
-import { GuardedEngine } from './guarded-engine.ts';
-import { MemoryDisk, type MemoryDiskHooks } from './memory-disk.ts';
+import { SortedTable } from './sorted-table.ts';
 
-export class MemoryEngine extends GuardedEngine {
-  readonly disk: MemoryDisk;
-
-  constructor(disk: MemoryDisk = new MemoryDisk()) {
-    super(new MemoryBinding(disk));
-    this.disk = disk;
-  }
-
-  /** Simulates a power failure, and returns a new, unopened engine on the surviving data. See `MemoryDisk.crash`. */
-  crash(options: { keepUnsynced?: number; hooks?: MemoryDiskHooks } = {}): MemoryEngine {
-    return new MemoryEngine(this.disk.crash(options));
-  }
-}
-
-class MemoryBinding implements EngineBinding {
+/** Tests and the simulator extend it with delays, faults and crashes. */
+export class MemoryBinding implements EngineBinding {
   readonly name = 'memory';
-  readonly #disk: MemoryDisk;
+  readonly files = undefined;
+  protected readonly table: SortedTable;
 
-  constructor(disk: MemoryDisk) {
-    this.#disk = disk;
+  constructor(table = new SortedTable()) {
+    this.table = table;
   }
 
-  async open(): Promise<void> {
-    this.#disk.lock();
-  }
+  async open(): Promise<void> {}
+  async enableWrites(): Promise<void> {}
+  async close(): Promise<void> {}
+  async flush(): Promise<void> {}
+  async compactRange(): Promise<void> {}
+  async checkFiles(): Promise<void> {}
 
-  async close(): Promise<void> {
-    this.#disk.unlock();
-  }
-
-  write(batches: readonly (readonly EngineOp[])[], sync: boolean): Promise<void> {
-    return this.#disk.write(batches, sync);
+  async write(ops: readonly EngineOp[]): Promise<void> {
+    // A value is often a small part of a large buffer, which the table would keep alive.
+    this.table.apply(
+      ops.map((op) => (op.type === 'put' ? { type: 'put', key: op.key, value: ownCopy(op.value) } : op)),
+    );
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return keys.map((key) => this.#disk.table.get(byteStringFrom(key)));
+    return keys.map((key) => this.table.get(byteStringFrom(key)));
   }
 
   iterate(range: KeyRange): EngineIterator {
-    let unread = this.#disk.table.entries(byteStringFrom(range.gte), byteStringFrom(range.lt)).values();
+    let unread = this.table.entries(byteStringFrom(range.gte), byteStringFrom(range.lt)).values();
     return {
       next: async (maxEntries) => takePage(unread, maxEntries),
       close: async () => {
@@ -53,16 +43,8 @@ class MemoryBinding implements EngineBinding {
     };
   }
 
-  async compactRange(): Promise<void> {
-    // Deleted entries are freed at once, so there is nothing to compact.
-  }
-
   async allocatedBytes(): Promise<number> {
-    return this.#disk.table.bytes;
-  }
-
-  async checkFiles(): Promise<void> {
-    // An in-memory engine has no files.
+    return this.table.bytes;
   }
 }
 

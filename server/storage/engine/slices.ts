@@ -1,5 +1,4 @@
 /** Splits a large batch into slices, so that encoding it or passing it to an engine does not block the event loop. */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { EngineOp, Pause } from './engine.ts';
 
 /** Limits on one slice of a large batch. A slice at either limit takes a few milliseconds to process. */
@@ -19,32 +18,6 @@ export async function inSlices<T>(
     await pause();
     from = end;
   }
-}
-
-/** A chained batch of classic-level or RocksDB. */
-interface NativeBatch {
-  put(key: Buffer, value: Buffer): unknown;
-  del(key: Buffer): unknown;
-}
-
-/**
- * Adds `operations` to `batch` in size-limited groups, and yields to the event loop between them. If one group is
- * enough, it is synchronous and returns undefined. `storedValue` converts a value to the form that the engine stores.
- */
-export function fillBatch(
-  batch: NativeBatch,
-  operations: readonly EngineOp[],
-  storedValue: (value: Buffer) => Buffer = (value) => value,
-): Promise<void> | undefined {
-  const add = (slice: readonly EngineOp[]): void => {
-    for (const op of slice) {
-      if (op.type === 'put') batch.put(op.key, storedValue(op.value));
-      else batch.del(op.key);
-    }
-  };
-  if (!isOneSlice(operations, bytesOfOp)) return inSlices(operations, bytesOfOp, add, nextTurn);
-  add(operations);
-  return undefined;
 }
 
 export function isOneSlice<T>(items: readonly T[], bytesOf: (item: T) => number): boolean {

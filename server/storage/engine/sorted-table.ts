@@ -1,4 +1,4 @@
-/** The sorted in-memory map behind a MemoryDisk. It never changes a value, so tables can share their values. */
+/** The sorted in-memory map of an engine without files. It never changes a value, so tables can share their values. */
 import { byteStringFrom, type ByteString } from '../../lib/bytes.ts';
 import { SortedKeys } from '../../lib/sorted-keys.ts';
 import type { EngineOp } from './engine.ts';

@@ -1,7 +1,5 @@
 /** Builds a backup from records in memory, by encoding them as the engine would store them. */
-import { encodeApplied } from '../codec/codec.ts';
-import { appliedSubkey } from '../codec/keys.ts';
-import { stateOp, statePut } from '../codec/record-ops.ts';
+import { appliedOp, stateOp } from '../codec/record-ops.ts';
 import { type EngineIterator, engineLimits, type EngineOp, type Pair } from '../engine/engine.ts';
 import type { BackupReader, StateInMemory } from '../member-store.ts';
 import { openBackup } from './backup.ts';
@@ -31,6 +29,6 @@ function iteratorOf(state: StateInMemory): EngineIterator {
 }
 
 function* opsOf({ applied, writes }: StateInMemory): Generator<EngineOp, undefined> {
-  yield statePut(0, appliedSubkey, encodeApplied(applied));
+  yield appliedOp(0, applied);
   for (const write of writes()) yield stateOp(0, write);
 }

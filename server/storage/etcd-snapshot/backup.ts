@@ -8,10 +8,10 @@ import type { AuthRecord } from '../../state/model/auth-records.ts';
 import type { GrantRecord } from '../../state/grant/grant-table.ts';
 import type { SessionRecord } from '../../state/session/session-table.ts';
 import { stateRange } from '../codec/keys.ts';
-import type { Engine, EngineIterator, EngineName, Pause } from '../engine/engine.ts';
+import type { Engine, EngineIterator } from '../engine/engine.ts';
 import type { BackupReader, StateRecords } from '../member-store.ts';
-import type { DamageChecks } from '../read-guard.ts';
 import { StateScan } from '../state-scan.ts';
+import type { StoreHost } from '../store-host.ts';
 import { boltFileOf, byKey, type Slices } from './bolt-file.ts';
 import type { LeafElement } from './bolt-page.ts';
 import type { BoltReader } from './bolt-reader.ts';
@@ -23,27 +23,8 @@ const SLICE_RECORDS = 512;
 /** The key of the cluster ID in the `meta` bucket. Its value is text. */
 const CLUSTER_ID_KEY = 'quorateClusterId';
 
-/** Locates the current copy (generation) of the replicated state in the files of an open engine. */
-export interface BackupSource {
-  readonly engine: EngineName;
-  readonly location: string;
-  readonly generation: number;
-  readonly clusterId: bigint;
-}
-
-/** Optional hooks through which the server takes part in a store's long-running operations. */
-export interface StateHost extends DamageChecks {
-  /** Awaited between the slices of a large batch, to yield to the event loop. By default the store does not yield. */
-  readonly pause?: Pause;
-  /** Called when a snapshot or backup is opened. The returned function is called at least once when it closes. */
-  readonly snapshotOpened?: () => () => void;
-  /** Called when a read of old revisions finds corruption, which might otherwise go unnoticed for a long time. */
-  readonly onCorruption?: (damage: Error) => void;
-  /** Creates a backup on another thread. If it returns undefined, the store creates it on the main thread. */
-  readonly openBackup?: (source: BackupSource) => Promise<BackupReader | undefined>;
-  /** Waits for disk space to continue an incoming snapshot after `writtenBytes`. Rejects with SnapshotError. */
-  readonly roomForSnapshot?: (writtenBytes: number) => Promise<void>;
-}
+/** One pass counts the file's pages, and one writes them. */
+export const BACKUP_PASSES = 2;
 
 /**
  * Opens a backup, through `host.openBackup` if possible. `generation` returns the number of the state's active copy in
@@ -53,9 +34,8 @@ export async function openBackupOf(
   engine: Engine,
   clusterId: bigint,
   generation: () => number,
-  host: StateHost,
+  host: StoreHost,
 ): Promise<BackupReader> {
-  const { name, location } = engine;
   const openHere = (): Promise<BackupReader> => {
     const range = stateRange(generation());
     // Both iterators are created synchronously, so that they see the same state.
@@ -63,8 +43,8 @@ export async function openBackupOf(
   };
   const closed = host.snapshotOpened?.();
   try {
-    const source = location === undefined ? undefined : { engine: name, location, generation: generation(), clusterId };
-    const reader = (source && (await host.openBackup?.(source))) ?? (await openHere());
+    const port = host.openBackup && engine.share(stateRange(generation()), BACKUP_PASSES);
+    const reader = (port && (await host.openBackup?.({ port, clusterId }))) ?? (await openHere());
     return {
       ...reader,
       close: () => {

@@ -1,8 +1,13 @@
 /** The log's folder on a real disk. */
-import { constants, writeSync } from 'node:fs';
-import { type FileHandle, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { close, constants, fdatasync, fstatSync, open, write, writeSync } from 'node:fs';
+import { access, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectoryEntries, syncPath } from '../files.ts';
+import { promisify } from 'node:util';
+import type { DiskCalls } from '../disk-calls.ts';
+import { asEngineError } from '../engine/engine.ts';
+import { lostFiles, readFailure } from '../engine/files/corruption.ts';
+import { HeldPath } from '../engine/files/held-path.ts';
+import { ifExists, makeDurableFolder, syncDirectoryEntries, syncPath } from '../files.ts';
 import type { LogFolder, SyncedFile } from './log-folder.ts';
 
 /**
@@ -11,45 +16,83 @@ import type { LogFolder, SyncedFile } from './log-folder.ts';
  */
 const WRITE_SYNCS = process.platform === 'linux';
 
-/** The folder `path` must exist. */
-export function diskLogFolder(path: string): LogFolder {
+// Each append passes through these calls, which cost less than those of a FileHandle.
+const openFile = promisify(open);
+const closeFile = promisify(close);
+const syncFile = promisify(fdatasync);
+
+/** `calls` tracks the writes. */
+export function diskLogFolder(path: string, calls?: DiskCalls): LogFolder {
+  const watched = <T>(call: Promise<T>): Promise<T> => calls?.watch(call) ?? call;
+  /** The folder in which the log has opened its files. */
+  let ownFolder: string | undefined;
   return {
     path,
-    list: () => readdir(path),
-    read: (name) => readFile(join(path, name)),
-    write: (name, content) => writeFile(join(path, name), content, { mode: 0o600, flush: true }),
+    create: () => makeDurableFolder(path),
+    list: async () => (await ifExists(readdir(path))) ?? [],
+    read: (name) =>
+      readFile(join(path, name)).catch((error: unknown) => {
+        throw asEngineError(readFailure(join(path, name), error));
+      }),
+    write: (name, content) => watched(writeFile(join(path, name), content, { mode: 0o600, flush: true })),
     async rename(from, to) {
-      await rename(join(path, from), join(path, to));
+      await watched(rename(join(path, from), join(path, to)));
       // Windows cannot sync a directory. The log assumes that syncing the file also commits its new name there.
-      await syncPath(join(path, to), 'r+');
+      if (process.platform === 'win32') await watched(syncPath(join(path, to), 'r+'));
     },
     remove: (name) => rm(join(path, name), { force: true }),
-    sync: () => syncDirectoryEntries(path),
-    openSynced: (name) => openSynced(join(path, name)),
+    sync: () => watched(syncDirectoryEntries(path)),
+    async openSynced(name) {
+      ownFolder ??= await identify(path);
+      return openSynced(join(path, name), calls);
+    },
     async openCached(name) {
-      const file = await open(join(path, name), constants.O_WRONLY);
+      const descriptor = await openFile(join(path, name), constants.O_WRONLY);
       return {
-        write: (content) => writeAll(file, content, 0),
-        writeNow: (content) => void writeSync(file.fd, content, 0, content.length, 0),
-        sync: () => file.datasync(),
-        close: () => file.close(),
+        write: (content) => watched(writeAll(descriptor, content, 0)),
+        writeNow: (content) => void writeSync(descriptor, content, 0, content.length, 0),
+        sync: () => watched(syncFile(descriptor)),
+        close: () => closeFile(descriptor),
       };
     },
-  };
-}
-
-async function openSynced(path: string): Promise<SyncedFile> {
-  const file = await open(path, WRITE_SYNCS ? constants.O_WRONLY | constants.O_DSYNC : constants.O_WRONLY);
-  return {
-    async write(bytes, position) {
-      await writeAll(file, bytes, position);
-      if (!WRITE_SYNCS) await file.datasync();
+    async findDamage(name, bytes) {
+      if ((await identify(path)) !== ownFolder) throw lostFiles(path);
+      await access(path, constants.W_OK);
+      const file = join(path, name);
+      const size = (await ifExists(stat(file)))?.size;
+      if (size === undefined) return `${file} is missing`;
+      await ifExists(access(file, constants.R_OK | constants.W_OK));
+      return size === bytes ? undefined : `${file} has ${size} bytes, and ${bytes} were written`;
     },
-    close: () => file.close(),
   };
 }
 
-async function writeAll(file: FileHandle, bytes: Buffer, position: number): Promise<void> {
-  for (let done = 0; done < bytes.length;)
-    done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
+async function identify(folder: string): Promise<string | undefined> {
+  const found = await ifExists(stat(folder, { bigint: true }));
+  return found && `${found.dev} ${found.ino}`;
+}
+
+async function openSynced(path: string, calls: DiskCalls | undefined): Promise<SyncedFile> {
+  const descriptor = await openFile(path, WRITE_SYNCS ? constants.O_WRONLY | constants.O_DSYNC : constants.O_WRONLY);
+  const file = new HeldPath(path, descriptor);
+  const { size } = fstatSync(descriptor);
+  return {
+    write(bytes, position) {
+      const written = writeAll(descriptor, bytes, position);
+      const synced = WRITE_SYNCS ? written : written.then(() => syncFile(descriptor));
+      return calls?.write(synced, bytes.length, true) ?? synced;
+    },
+    isLost: () => file.isLost(size),
+    close: () => closeFile(descriptor),
+  };
+}
+
+function writeAll(descriptor: number, bytes: Buffer, position: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    write(descriptor, bytes, 0, bytes.length, position, (error, written) => {
+      if (error !== null) reject(error);
+      else if (written === bytes.length) resolve();
+      else resolve(writeAll(descriptor, bytes.subarray(written), position + written));
+    });
+  });
 }

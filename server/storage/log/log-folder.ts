@@ -4,6 +4,8 @@
 export interface LogFolder {
   /** The folder's path, for error messages. */
   readonly path: string;
+  /** Creates the folder durably, if it is missing. */
+  create?(): Promise<void>;
   list(): Promise<readonly string[]>;
   read(name: string): Promise<Buffer>;
   /** Creates or replaces a file, and syncs its content. */
@@ -15,12 +17,19 @@ export interface LogFolder {
   sync(): Promise<void>;
   openSynced(name: string): Promise<SyncedFile>;
   openCached(name: string): Promise<CachedFile>;
+  /**
+   * Describes a file that is missing or does not have `bytes` bytes. Rejects if the file or the folder is not writable, and
+   * with CORRUPTION if the folder was deleted or replaced. Only a folder that other programs can change has this method.
+   */
+  findDamage?(name: string, bytes: number): Promise<string | undefined>;
 }
 
 /** An existing file whose writes are durable when they resolve. */
 export interface SyncedFile {
   /** A crash before the write resolves leaves each of its sectors either old or new. */
   write(bytes: Buffer, position: number): Promise<void>;
+  /** Returns whether another program has deleted, replaced or truncated the file. Writes succeed nevertheless. */
+  isLost?(): boolean;
   close(): Promise<void>;
 }
 

@@ -11,6 +11,7 @@ import type { LogIndex } from '../../raft/types.ts';
 
 export const MARK_NAME = 'synced';
 const CHECKED_BYTES = 24;
+export const MARK_BYTES = CHECKED_BYTES + 4;
 
 export interface LogMark {
   readonly logId: bigint;
@@ -19,7 +20,7 @@ export interface LogMark {
 }
 
 export function encodeLogMark({ logId, sequence, commit }: LogMark): Buffer {
-  const content = Buffer.allocUnsafe(CHECKED_BYTES + 4);
+  const content = Buffer.allocUnsafe(MARK_BYTES);
   content.writeBigUInt64BE(logId, 0);
   content.writeBigUInt64BE(BigInt(sequence), 8);
   content.writeBigUInt64BE(BigInt(commit), 16);
@@ -29,7 +30,7 @@ export function encodeLogMark({ logId, sequence, commit }: LogMark): Buffer {
 
 /** Returns undefined for a corrupt mark. Without a mark the log still opens, but a loss of its end goes undetected. */
 export function decodeLogMark(content: Buffer): LogMark | undefined {
-  if (content.length !== CHECKED_BYTES + 4) return undefined;
+  if (content.length !== MARK_BYTES) return undefined;
   if (crc32(content.subarray(0, CHECKED_BYTES)) !== content.readUInt32BE(CHECKED_BYTES)) return undefined;
   return {
     logId: content.readBigUInt64BE(0),

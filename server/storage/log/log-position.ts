@@ -6,9 +6,9 @@ import type { LogMetadata } from './log-record.ts';
 
 /** Changes that take effect atomically. */
 export interface LogBatch {
-  readonly hardState?: HardState;
+  readonly hardState?: HardState | undefined;
   /** Replaces the metadata. A higher `logStart` trims the log, so the state up to it must already be durable. */
-  readonly metadata?: LogMetadata;
+  readonly metadata?: LogMetadata | undefined;
   /** Also discards the entries after the `logStart` of `metadata`, as the installation of a snapshot does. */
   readonly discardsEntries?: boolean;
   /** Consecutive entries to append. They replace all stored entries from the first one's index on. */
@@ -45,8 +45,7 @@ export function positionAfter(before: LogPosition, batch: LogBatch): LogPosition
   return { hardState, metadata, lastIndex };
 }
 
-/** Asserts that a hard state may follow `before`. */
-export function checkHardState(before: HardState, { term, vote, commit }: HardState): void {
+function checkHardState(before: HardState, { term, vote, commit }: HardState): void {
   assert(term >= before.term, 'the term must not decrease', { from: before.term, to: term });
   assert(term > before.term || before.vote === 0n || vote === before.vote, 'a second vote in one term', { term });
   assert(commit >= before.commit, 'the commit index must not decrease', { from: before.commit, to: commit });

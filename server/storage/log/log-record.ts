@@ -4,22 +4,19 @@ import * as logProto from '../../../proto/gen/quorate/internal/log.ts';
 import { safeInteger } from '../../lib/integers.ts';
 import { ReusedWriter } from '../../lib/reused-writer.ts';
 import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.ts';
-import type { Entry, HardState, LogIndex } from '../../raft/types.ts';
-import {
-  type ActiveGeneration,
-  hardStateFrom,
-  hardStateMessage,
-  snapshotMetaFrom,
-  snapshotMetaMessage,
-} from '../codec/codec.ts';
+import type { Entry, HardState, LogIndex, SnapshotMeta } from '../../raft/types.ts';
+import { hardStateFrom, hardStateMessage, snapshotMetaFrom, snapshotMetaMessage } from '../codec/codec.ts';
 import { decodeEntry, entrySize, writeEntry } from '../codec/entry-codec.ts';
 import type { MemberIdentity } from '../data-dir/identity.ts';
 import type { StoreVersion } from '../formats.ts';
 import { FRAME_HEADER_BYTES, frameBytes } from './segment-format.ts';
 
-/** The store's identity, version, boot count and state generation, and the start of the log. */
-export interface LogMetadata extends MemberIdentity, StoreVersion, ActiveGeneration {
+export interface LogMetadata extends MemberIdentity, StoreVersion {
   readonly boot: number;
+  /** The copy of the state that is in use. */
+  readonly generation: number;
+  /** The entry before the first one that the log keeps. */
+  readonly logStart: SnapshotMeta;
 }
 
 /** log.proto describes the fields. */

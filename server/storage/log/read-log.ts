@@ -1,17 +1,20 @@
 /** Reads and verifies the log without changing a file. It accepts only files that look like the result of a crash. */
 import type { Entry, HardState, LogIndex } from '../../raft/types.ts';
 import { decodeStored } from '../codec/codec.ts';
-import { StorageCorruptionError } from '../storage-errors.ts';
+import { refuse } from '../storage-errors.ts';
 import type { LogFolder } from './log-folder.ts';
 import { decodeLogMark, type LogMark, MARK_NAME } from './log-mark.ts';
 import { type Checkpoint, decodeLogRecord, type LogMetadata, type LogRecord } from './log-record.ts';
 import { type ScannedSegment, scanSegment, type SegmentHeader, segmentName, segmentNumber } from './segment-format.ts';
 
-export interface StoredLog {
+export interface LogContent {
   readonly metadata: LogMetadata;
   readonly hardState: HardState;
   /** The entries after `metadata.logStart`. */
   readonly entries: readonly Entry[];
+}
+
+export interface StoredLog extends LogContent {
   /** The segments and the write position, which `SegmentLog.open` needs to append. */
   readonly files: LogFiles;
 }
@@ -40,6 +43,10 @@ interface ReadSegment extends ScannedSegment {
   readonly path: string;
   readonly content: Buffer;
   readonly records: readonly LogRecord[];
+}
+
+export async function holdsLog(folder: LogFolder): Promise<boolean> {
+  return (await folder.list()).some((name) => segmentNumber(name) !== undefined);
 }
 
 /**
@@ -144,8 +151,4 @@ function replay(records: readonly LogRecord[], startIndex: LogIndex, lastIndex: 
 function usedSegment({ logId, number, bytes, records }: ReadSegment): UsedSegment {
   const highestIndex = records.reduce((most, { entries }) => Math.max(most, entries.at(-1)?.index ?? 0), 0);
   return { logId, number, bytes, highestIndex };
-}
-
-function refuse(message: string, index?: LogIndex): never {
-  throw new StorageCorruptionError(message, index);
 }

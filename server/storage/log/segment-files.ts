@@ -1,10 +1,13 @@
 /** Creates and deletes the log's segments in the background, so that an append usually waits only for its own sync. */
 import { isDiskFull, systemErrorCode } from '../files.ts';
 import type { LogFolder, SyncedFile } from './log-folder.ts';
+import { MARK_NAME } from './log-mark.ts';
 import { emptySegment, type SegmentHeader, segmentName, segmentNumber } from './segment-format.ts';
 
-/** The name under which a file is written until it is complete. */
-const TEMPORARY_NAME = 'next.tmp';
+/** The name under which a segment is written until it is complete. */
+const TEMPORARY_SEGMENT = 'next.tmp';
+/** The mark has its own, because a spare segment can be created at the same time. */
+const TEMPORARY_MARK = 'synced.tmp';
 
 export interface OpenSegment {
   readonly header: SegmentHeader;
@@ -13,22 +16,29 @@ export interface OpenSegment {
 
 /** Creates or replaces a file durably. A crash leaves the old file or the new one. */
 export async function publishFile(folder: LogFolder, name: string, content: Buffer): Promise<void> {
+  const temporary = name === MARK_NAME ? TEMPORARY_MARK : TEMPORARY_SEGMENT;
   try {
-    await folder.write(TEMPORARY_NAME, content);
-    await folder.rename(TEMPORARY_NAME, name);
+    await folder.write(temporary, content);
+    await folder.rename(temporary, name);
   } catch (error) {
     // On a full disk, the partial file would keep the space that other writes need.
-    await folder.remove(TEMPORARY_NAME);
+    await folder.remove(temporary);
     throw error;
   }
   await folder.sync();
+}
+
+export async function createSegment(folder: LogFolder, header: SegmentHeader, content: Buffer): Promise<OpenSegment> {
+  const name = segmentName(header.number);
+  await publishFile(folder, name, content);
+  return { header, file: await folder.openSynced(name) };
 }
 
 /** Durably deletes the segments and temporary files that `kept` lacks. Files of other programs stay. */
 export async function removeLeftovers(folder: LogFolder, kept: readonly SegmentHeader[]): Promise<void> {
   const keptNames = new Set(kept.map(({ number }) => segmentName(number)));
   for (const name of await folder.list()) {
-    const isOwn = name === TEMPORARY_NAME || segmentNumber(name) !== undefined;
+    const isOwn = name === TEMPORARY_SEGMENT || name === TEMPORARY_MARK || segmentNumber(name) !== undefined;
     if (isOwn && !keptNames.has(name)) await folder.remove(name);
   }
   await folder.sync();
@@ -56,13 +66,13 @@ export class SegmentFiles {
   }
 
   /**
-   * Creates the next segment ahead of its use. A lack of space or of file descriptors is no failure yet: `take` then creates
-   * the file again, so no record depends on the failed attempt.
+   * Creates the next segment ahead of its use. A lack of space or of file descriptors is no failure yet: the record that
+   * needs the segment creates it again, so no record depends on the failed attempt.
    */
   prepare(header: SegmentHeader): void {
     this.#run(async () => {
       try {
-        this.#spare ??= await this.#create(header);
+        this.#spare ??= await createSegment(this.#folder, header, emptySegment(header));
       } catch (error) {
         const code = systemErrorCode(error);
         if (!isDiskFull(error) && code !== 'EMFILE' && code !== 'ENFILE') throw error;
@@ -70,14 +80,19 @@ export class SegmentFiles {
     });
   }
 
-  /** Returns the next segment, with at least the size in `header`. */
-  async take(header: SegmentHeader): Promise<OpenSegment> {
+  /** The header of the spare segment, if it exists. */
+  get spare(): SegmentHeader | undefined {
+    return this.#spare?.header;
+  }
+
+  /** Takes the spare segment. Returns undefined if there is none with `bytes` bytes, and the caller then replaces its file. */
+  async takeSpare(bytes: number): Promise<OpenSegment | undefined> {
     await this.#tasks;
     const spare = this.#spare;
     this.#spare = undefined;
-    if (spare !== undefined && spare.header.bytes >= header.bytes) return spare;
+    if (spare !== undefined && spare.header.bytes >= bytes) return spare;
     await spare?.file.close();
-    return this.#create(header);
+    return undefined;
   }
 
   /**
@@ -98,12 +113,6 @@ export class SegmentFiles {
   async close(): Promise<void> {
     await this.#tasks.catch(() => undefined);
     await this.#spare?.file.close();
-  }
-
-  async #create(header: SegmentHeader): Promise<OpenSegment> {
-    const name = segmentName(header.number);
-    await publishFile(this.#folder, name, emptySegment(header));
-    return { header, file: await this.#folder.openSynced(name) };
   }
 
   #run(task: () => Promise<void>): void {

@@ -3,25 +3,32 @@
  * write into a zero-filled segment. Only one write is in flight, so a crash can tear only the last record.
  */
 import { assert } from '../../../common/assert.ts';
-import type { HardState, LogIndex } from '../../raft/types.ts';
-import { EngineError } from '../engine/engine.ts';
-import { asEngineError } from '../engine/write-queue.ts';
+import type { Entry, HardState, LogIndex } from '../../raft/types.ts';
+import { asEngineError, EngineError, type Pause } from '../engine/engine.ts';
 import type { CachedFile, LogFolder, SyncedFile } from './log-folder.ts';
-import { encodeLogMark, MARK_NAME } from './log-mark.ts';
+import { findDamagedSegment, scrubSegments } from './log-check.ts';
+import { encodeLogMark, MARK_BYTES, MARK_NAME } from './log-mark.ts';
 import { type LogBatch, type LogPosition, positionAfter } from './log-position.ts';
 import { type LogMetadata, type SizedRecord, sizeRecord } from './log-record.ts';
 import type { StoredLog, UsedSegment } from './read-log.ts';
-import { type OpenSegment, publishFile, removeLeftovers, SegmentFiles } from './segment-files.ts';
-import { emptySegment, saltOf, sealFrame, SEGMENT_HEADER_BYTES, segmentName } from './segment-format.ts';
+import { createSegment, type OpenSegment, publishFile, removeLeftovers, SegmentFiles } from './segment-files.ts';
+import {
+  emptySegment,
+  saltOf,
+  sealFrame,
+  SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
+  segmentName,
+} from './segment-format.ts';
 
 export interface SegmentSizes {
-  /** The log frees disk space in steps of this size. A larger record waits for the creation of a segment of its own. */
+  /** The log frees disk space in steps of this size. A larger record gets a segment of its own. */
   readonly segmentBytes: number;
   /** The end of each segment that only records without entries may use, so that a trim succeeds on a full disk. */
   readonly reservedBytes: number;
 }
 
-const SEGMENT_SIZES: SegmentSizes = { segmentBytes: 2 * 1024 * 1024, reservedBytes: 16 * 1024 };
+export const SEGMENT_SIZES: SegmentSizes = { segmentBytes: 2 * 1024 * 1024, reservedBytes: 16 * 1024 };
 
 export interface NewLog {
   /** A random 64-bit number that clients cannot predict. */
@@ -32,15 +39,25 @@ export interface NewLog {
 
 /** Deletes any log in `folder`, and creates one without entries. If a crash interrupts the call, repeat it. */
 export async function createLog(folder: LogFolder, log: NewLog, sizes = SEGMENT_SIZES): Promise<void> {
-  await folder.remove(MARK_NAME);
-  await removeLeftovers(folder, []);
+  await deleteLog(folder);
   const { logId, metadata, hardState } = log;
   const checkpoint = { metadata, firstSegment: 1 };
   const record = sizeRecord({ sequence: 1, hardState, lastIndex: metadata.logStart.index, entries: [], checkpoint });
   const header = { logId, number: 1, bytes: bytesOfSegmentFor(record, sizes) };
+  await publishFile(folder, segmentName(1), segmentWith(header, record));
+}
+
+/** Leaves a folder without a log. */
+export async function deleteLog(folder: LogFolder): Promise<void> {
+  await folder.create?.();
+  await folder.remove(MARK_NAME);
+  await removeLeftovers(folder, []);
+}
+
+function segmentWith(header: SegmentHeader, record: SizedRecord): Buffer {
   const content = emptySegment(header);
   sealFrame(record.encode(), saltOf(header), SEGMENT_HEADER_BYTES).copy(content, SEGMENT_HEADER_BYTES);
-  await publishFile(folder, segmentName(1), content);
+  return content;
 }
 
 interface ActiveSegment extends UsedSegment {
@@ -58,8 +75,9 @@ interface OpenFiles {
 }
 
 export class SegmentLog {
+  readonly #folder: LogFolder;
   readonly #files: SegmentFiles;
-  readonly #mark: CachedFile;
+  #mark: CachedFile;
   readonly #sizes: SegmentSizes;
   #full: readonly UsedSegment[];
   #active: ActiveSegment;
@@ -69,6 +87,7 @@ export class SegmentLog {
   /** A failed write is never retried, because the content of the disk is then unknown. */
   #failure: EngineError | undefined;
   #closing: Promise<void> | undefined;
+  #damage: string | undefined;
 
   /**
    * Continues the log that `readLog` has just returned. Everything in `stored` is durable when it resolves. The caller must
@@ -100,6 +119,7 @@ export class SegmentLog {
   private constructor(folder: LogFolder, stored: StoredLog, sizes: SegmentSizes, opened: OpenFiles) {
     const { metadata, hardState, entries, files } = stored;
     this.#files = new SegmentFiles(folder, opened.spare, (error) => (this.#failure ??= asEngineError(error)));
+    this.#folder = folder;
     this.#mark = opened.mark;
     this.#sizes = sizes;
     this.#full = files.full;
@@ -107,6 +127,16 @@ export class SegmentLog {
     this.#sequence = files.sequence;
     this.#position = { metadata, hardState, lastIndex: metadata.logStart.index + entries.length };
     this.#prepareSpare();
+  }
+
+  /** What the completed appends have stored. */
+  get position(): LogPosition {
+    return this.#position;
+  }
+
+  /** Describes a damaged file that an append or a check has found, until `rewrite` replaces the files. */
+  get damage(): string | undefined {
+    return this.#damage;
   }
 
   /** The size of all segments, including the one that is allocated ahead. */
@@ -121,12 +151,40 @@ export class SegmentLog {
    * @throws InvariantError for an invalid batch, or if another call has not settled.
    */
   append(batch: LogBatch): Promise<void> {
-    assert(this.#appending === undefined, 'appends to the log overlap');
-    if (this.#closing !== undefined) return Promise.reject(new EngineError('CLOSED', 'the log is closed'));
-    if (this.#failure !== undefined) return Promise.reject(this.#failure);
     const next = positionAfter(this.#position, batch);
-    this.#appending = this.#append(batch, next).finally(() => (this.#appending = undefined));
-    return this.#appending;
+    return this.#exclusively(() => this.#append(batch, next));
+  }
+
+  /** Replaces all files with a new segment. `entries` must be all entries after the `logStart` of `metadata`. */
+  rewrite(metadata: LogMetadata, entries: readonly Entry[]): Promise<void> {
+    const next = { ...this.#position, metadata };
+    assert(metadata.logStart.index + entries.length === next.lastIndex, 'a rewrite would lose entries');
+    return this.#exclusively(async () => {
+      await this.#files.takeSpare(Infinity);
+      await this.#writeRecord({ metadata, entries, discardsEntries: true }, next, true);
+      this.#position = next;
+      await publishFile(this.#folder, MARK_NAME, this.#encodeMark());
+      const replaced = this.#mark;
+      this.#mark = await this.#folder.openCached(MARK_NAME);
+      await replaced.close();
+      this.#damage = undefined;
+    });
+  }
+
+  /** Checks that the files exist with their sizes, and returns `damage`. Rejects like `LogFolder.findDamage`. */
+  async findDamage(): Promise<string | undefined> {
+    const found =
+      (await this.#folder.findDamage?.(MARK_NAME, MARK_BYTES)) ??
+      (await findDamagedSegment(this.#folder, () => [...this.#full, this.#active, this.#files.spare]));
+    this.#damage ??= found;
+    if (this.#closing === undefined) this.#checkActive();
+    return this.#damage;
+  }
+
+  /** Verifies the checksums of the full segments, and sets `damage`. */
+  async scrub(pause: Pause): Promise<void> {
+    const found = await scrubSegments(this.#folder, () => this.#full, pause);
+    this.#damage ??= found;
   }
 
   /** Waits for the append in flight, makes the commit index durable, and closes the files. */
@@ -146,23 +204,40 @@ export class SegmentLog {
     }
   }
 
-  async #append(batch: LogBatch, next: LogPosition): Promise<void> {
-    const { term, vote, commit } = next.hardState;
-    const changesVote = term !== this.#position.hardState.term || vote !== this.#position.hardState.vote;
-    const needsRecord = changesVote || batch.metadata !== undefined || (batch.entries ?? []).length > 0;
-    try {
-      if (needsRecord) await this.#writeRecord(batch, next);
-      this.#position = next;
-      const mark = encodeLogMark({ logId: this.#active.logId, sequence: this.#sequence, commit });
-      if (needsRecord) this.#mark.writeNow(mark);
-      else await this.#mark.write(mark);
-    } catch (error) {
-      this.#failure ??= asEngineError(error);
-      throw this.#failure;
-    }
+  #exclusively(write: () => Promise<void>): Promise<void> {
+    assert(this.#appending === undefined, 'appends to the log overlap');
+    if (this.#closing !== undefined) return Promise.reject(new EngineError('CLOSED', 'the log is closed'));
+    if (this.#failure !== undefined) return Promise.reject(this.#failure);
+    this.#appending = write().then(
+      () => {
+        this.#appending = undefined;
+      },
+      (error: unknown) => {
+        this.#appending = undefined;
+        this.#failure ??= asEngineError(error);
+        throw this.#failure;
+      },
+    );
+    return this.#appending;
   }
 
-  async #writeRecord(batch: LogBatch, { metadata, hardState, lastIndex }: LogPosition): Promise<void> {
+  async #append(batch: LogBatch, next: LogPosition): Promise<void> {
+    const { term, vote } = next.hardState;
+    const changesVote = term !== this.#position.hardState.term || vote !== this.#position.hardState.vote;
+    const needsRecord = changesVote || batch.metadata !== undefined || (batch.entries ?? []).length > 0;
+    if (needsRecord) await this.#writeRecord(batch, next);
+    this.#position = next;
+    if (needsRecord) this.#mark.writeNow(this.#encodeMark());
+    else await this.#mark.write(this.#encodeMark());
+  }
+
+  #encodeMark(): Buffer {
+    const { commit } = this.#position.hardState;
+    return encodeLogMark({ logId: this.#active.logId, sequence: this.#sequence, commit });
+  }
+
+  async #writeRecord(batch: LogBatch, next: LogPosition, needsNewSegment = false): Promise<void> {
+    const { metadata, hardState, lastIndex } = next;
     const { entries = [], discardsEntries = false } = batch;
     const isNeeded = ({ highestIndex }: UsedSegment): boolean =>
       !discardsEntries && highestIndex > metadata.logStart.index;
@@ -171,18 +246,13 @@ export class SegmentLog {
       return sizeRecord({ sequence: this.#sequence + 1, hardState, lastIndex, entries, checkpoint });
     };
     let firstSegment = batch.metadata && (this.#full.find(isNeeded) ?? this.#active).number;
-    let record = sizedWith(firstSegment);
+    const record = sizedWith(firstSegment);
     const reservedBytes = entries.length > 0 ? this.#sizes.reservedBytes : 0;
-    const startsSegment = this.#active.end + record.frameBytes + reservedBytes > this.#active.bytes;
-    if (startsSegment) {
+    if (needsNewSegment || this.#active.end + record.frameBytes + reservedBytes > this.#active.bytes) {
       firstSegment = [...this.#full, this.#active].find(isNeeded)?.number ?? this.#active.number + 1;
-      record = sizedWith(firstSegment);
-      await this.#startSegment(bytesOfSegmentFor(record, this.#sizes));
-    }
-    const active = this.#active;
-    await active.file.write(sealFrame(record.encode(), active.salt, active.end), active.end);
-    active.end += record.frameBytes;
-    active.highestIndex = Math.max(active.highestIndex, entries.at(-1)?.index ?? 0);
+      await this.#startSegment(sizedWith(firstSegment));
+    } else await this.#writeToActive(record);
+    this.#active.highestIndex = Math.max(this.#active.highestIndex, entries.at(-1)?.index ?? 0);
     this.#sequence += 1;
     // Only the newest segment may be empty, so the spare is created after the active one has a record. A trim may also
     // have made room for a spare that did not fit before.
@@ -192,12 +262,32 @@ export class SegmentLog {
     }
   }
 
-  async #startSegment(neededBytes: number): Promise<void> {
-    const { logId, number, bytes, highestIndex, file: fullFile } = this.#active;
-    const { header, file } = await this.#files.take({ logId, number: number + 1, bytes: neededBytes });
+  #writeToActive(record: SizedRecord): Promise<void> {
+    const active = this.#active;
+    const written = active.file.write(sealFrame(record.encode(), active.salt, active.end), active.end);
+    active.end += record.frameBytes;
+    this.#checkActive();
+    return written;
+  }
+
+  #checkActive(): void {
+    const { file, number } = this.#active;
+    if (file.isLost?.() === true)
+      this.#damage ??= `${this.#folder.path}/${segmentName(number)} was deleted, replaced or truncated`;
+  }
+
+  /** Writes the first record of the next segment. Without a suitable spare, it creates the file with the record in it. */
+  async #startSegment(record: SizedRecord): Promise<void> {
+    const previous = this.#active;
+    const { logId, number, bytes, highestIndex } = previous;
+    const wanted = { logId, number: number + 1, bytes: bytesOfSegmentFor(record, this.#sizes) };
+    const spare = await this.#files.takeSpare(wanted.bytes);
+    const { header, file } = spare ?? (await createSegment(this.#folder, wanted, segmentWith(wanted, record)));
+    const end = SEGMENT_HEADER_BYTES + (spare === undefined ? record.frameBytes : 0);
     this.#full = [...this.#full, { logId, number, bytes, highestIndex }];
-    this.#active = { ...header, file, salt: saltOf(header), highestIndex: 0, end: SEGMENT_HEADER_BYTES };
-    await fullFile.close();
+    this.#active = { ...header, file, salt: saltOf(header), highestIndex: 0, end };
+    await previous.file.close();
+    if (spare !== undefined) await this.#writeToActive(record);
   }
 
   #removeBefore(firstSegment: number): void {

@@ -17,7 +17,6 @@ import {
   type SnapshotHeader,
 } from '../codec/codec.ts';
 import type { Engine, EngineOp } from '../engine/engine.ts';
-import { WritePipeline } from '../engine/write-pipeline.ts';
 import { appliedSubkey, compactedSubkey, stateKey, stateTable } from '../codec/keys.ts';
 import type { AppliedPoint, SnapshotWriter } from '../member-store.ts';
 import { CRC_BYTES } from '../codec/record.ts';
@@ -49,9 +48,6 @@ export interface SnapshotWriterEvents {
   dropped(generation: number): void;
 }
 
-/** The number of chunks in flight to the engine, which merges queued chunks into fewer disk writes. */
-const WRITES_AHEAD = 4;
-
 type Stage = 'header' | 'records' | 'complete' | 'finished' | 'over';
 
 export interface SnapshotTarget {
@@ -60,13 +56,12 @@ export interface SnapshotTarget {
   readonly generation: number;
   /** The highest feature level that this release supports. */
   readonly knownLevel: number;
-  /** Waits for free disk space. See `StateHost.roomForSnapshot`. */
+  /** Waits for free disk space. See `StoreHost.roomForSnapshot`. */
   readonly room?: ((writtenBytes: number) => Promise<void>) | undefined;
 }
 
 export class EngineSnapshotWriter implements SnapshotWriter {
   readonly #target: SnapshotTarget;
-  readonly #writes: WritePipeline;
   readonly #events: SnapshotWriterEvents;
   #stage: Stage = 'header';
   #failure: Error | undefined;
@@ -83,7 +78,6 @@ export class EngineSnapshotWriter implements SnapshotWriter {
 
   constructor(target: SnapshotTarget, events: SnapshotWriterEvents) {
     this.#target = target;
-    this.#writes = new WritePipeline(target.engine, WRITES_AHEAD);
     this.#events = events;
   }
 
@@ -96,8 +90,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   }
 
   abort(): Promise<void> {
-    const aborted = this.#work.then(async () => {
-      await this.#writes.end().catch(() => undefined);
+    const aborted = this.#work.then(() => {
       if (this.#stage === 'over') return;
       this.#stage = 'over';
       this.#events.dropped(this.#target.generation);
@@ -162,7 +155,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
     });
     // Wait for free space first, because an engine that hits a full disk rejects all later writes.
     await this.#target.room?.(this.#bytes);
-    await this.#writes.write(ops);
+    await this.#target.engine.write(ops);
     this.#records += records.length;
     this.#bytes += payload.length;
     this.#crc = crc32(payload, this.#crc);
@@ -206,8 +199,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
     if (this.#stage !== 'complete' || this.#applied === undefined) {
       throw new SnapshotError('INCOMPLETE', `the snapshot ended after ${this.#sequence} chunks, before its trailer`);
     }
-    await this.#writes.end();
-    await this.#target.engine.write([], { sync: true });
+    await this.#target.engine.flush();
     this.#stage = 'finished';
     this.#events.finished({ generation: this.#target.generation, applied: this.#applied, sum: this.#sum });
     const { index, term, conf } = this.#applied;

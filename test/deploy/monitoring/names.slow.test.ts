@@ -21,7 +21,6 @@ let page: Scrape;
 beforeAll(async () => {
   const config = createConfig({
     'data-dir': folder,
-    'storage-engine': 'classic-level',
     ...ANY_PORTS,
     'listen-metrics-urls': 'http://127.0.0.1:0',
     'quota-backend-bytes': 1_000_000_000,

@@ -125,7 +125,6 @@ describe('three initial members', () => {
     const config = createConfig({
       ...memberFlags(name, urls),
       'data-dir': join(folder, name),
-      'storage-engine': 'classic-level',
       'initial-advertise-peer-urls': urls[name],
       ...more,
     });

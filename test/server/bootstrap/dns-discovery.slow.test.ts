@@ -44,7 +44,6 @@ function start(place: number, more: object = {}, signal?: AbortSignal): Promise<
   const config = createConfig({
     name: `m${place}`,
     'data-dir': join(folder, `${place}`),
-    'storage-engine': 'classic-level',
     'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',

@@ -39,7 +39,6 @@ async function start(
 ): Promise<RunningServer> {
   const config = createConfig({
     'data-dir': join(folder, options['name'] ?? 'default'),
-    'storage-engine': 'classic-level',
     'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',

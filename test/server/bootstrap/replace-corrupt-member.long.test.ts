@@ -37,7 +37,6 @@ async function start(name: Name): Promise<RunningServer> {
   const config = createConfig({
     ...memberFlags(name, urls),
     'data-dir': join(folder, name),
-    'storage-engine': 'classic-level',
   });
   const log = (text: string): number => lines.push(text);
   const logger = { ...silentLogger, warn: log, error: log };

@@ -37,7 +37,6 @@ describe.concurrent('the second start of a running member', () => {
     const site = await machines(context);
     const own = {
       ...ALONE,
-      'storage-engine': 'classic-level',
       'listen-peer-urls': 'http://127.0.0.1:0',
       'listen-client-urls': `http://127.0.0.1:0,unix://${join(site.folder, 'socket')}`,
     } as const;

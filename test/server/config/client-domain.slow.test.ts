@@ -26,7 +26,6 @@ async function start(dataDir: string, scheme: string, options: object): Promise<
   const config = createConfig({
     name: 'q-0',
     'data-dir': join(folder, dataDir),
-    'storage-engine': 'classic-level',
     'peer-service': 'localhost',
     'bootstrap-size': 1,
     'heartbeat-interval': 50,

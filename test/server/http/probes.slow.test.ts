@@ -36,7 +36,6 @@ function start(place: number, members: number = names.length): Promise<RunningSe
   const config = createConfig({
     name: names[place],
     'data-dir': join(folder, `${place}`),
-    'storage-engine': 'classic-level',
     'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',

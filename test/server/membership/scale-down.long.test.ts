@@ -40,7 +40,6 @@ async function start(number: number): Promise<void> {
   const config = createConfig({
     name: `q-${number}`,
     'data-dir': dataOf(number),
-    'storage-engine': 'classic-level',
     'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',

@@ -155,7 +155,6 @@ describe('JSON web tokens', () => {
     const server = await startServer(
       createConfig({
         'data-dir': join(folder, 'data'),
-        'storage-engine': 'classic-level',
         ...ANY_PORTS,
         'auth-token': `jwt,sign-method=RS256,pub-key=${publicKey},priv-key=${privateKey}`,
       }),

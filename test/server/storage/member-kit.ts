@@ -2,21 +2,14 @@
 import type { Entry, HardState, SnapshotMeta } from '../../../server/raft/types.ts';
 import type { KeyValue, LeaseInfo, MemberInfo, PutRevision, StateWrite } from '../../../server/state/model/result.ts';
 import type { SessionRecord } from '../../../server/state/session/session-table.ts';
-import { rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.ts';
-import type { Engine } from '../../../server/storage/engine/engine.ts';
-import type { StateHost } from '../../../server/storage/etcd-snapshot/backup.ts';
+import type { StoreDisk } from '../../../server/storage/store-disk.ts';
+import type { StoreHost } from '../../../server/storage/store-host.ts';
 import type { Migration } from '../../../server/storage/formats.ts';
 import { MemoryIdentityFile, type IdentityFile } from '../../../server/storage/data-dir/identity.ts';
 import type { AppliedPoint, LoadedMember, MemberStore, StateRecords } from '../../../server/storage/member-store.ts';
 import type { StoredRevision } from '../../../server/storage/member-store.ts';
 import { openMemberStore } from '../../../server/storage/open-member-store.ts';
 
-/** The production engines that can load on this host. */
-export const ENGINES = (['rocksdb', 'classic-level'] as const).filter(
-  (name) => name !== 'rocksdb' || rocksdbRefusal(thisHost()) === undefined,
-);
-export const SYNC = { sync: true };
-export const NO_SYNC = { sync: false };
 export const CLUSTER = 0xc1057e5n;
 export const MEMBER = 0xfedc_ba98_7654_3210n;
 export const CONF = { voters: [1n, MEMBER], learners: [7n] };
@@ -25,7 +18,7 @@ export const MEMBERS: readonly MemberInfo[] = [
   { id: MEMBER, name: 'me', peerUrls: ['http://127.0.0.1:2'], clientUrls: ['http://127.0.0.1:3'] },
 ];
 
-export interface OpenOptions extends StateHost {
+export interface OpenOptions extends StoreHost {
   readonly identityFile?: IdentityFile;
   readonly clusterId?: bigint;
   readonly memberId?: bigint;
@@ -35,11 +28,11 @@ export interface OpenOptions extends StateHost {
   readonly firstNumber?: number;
 }
 
-export function openStore(engine: Engine, options: OpenOptions = {}): Promise<MemberStore> {
+export function openStore(disk: StoreDisk, options: OpenOptions = {}): Promise<MemberStore> {
   const { identityFile = new MemoryIdentityFile(), clusterId = CLUSTER, memberId = MEMBER, ...others } = options;
   const { firstNumber = 1, ...release } = others;
   const bootstrap = { conf: CONF, members: MEMBERS, firstNumber };
-  return openMemberStore({ engine, identityFile, identity: { clusterId, memberId }, bootstrap, ...release });
+  return openMemberStore({ ...disk, identityFile, identity: { clusterId, memberId }, bootstrap, ...release });
 }
 
 export function entry(index: number, term: number, data = `${term}.${index}`): Entry {

@@ -67,7 +67,6 @@ async function start(name: Name, options: Options, scheme = 'https'): Promise<Ru
   const config = createConfig({
     name,
     'data-dir': join(folder, name),
-    'storage-engine': 'classic-level',
     'heartbeat-interval': 100,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',

@@ -14,7 +14,7 @@ export function readFailure(file: string, error: unknown): unknown {
     : error;
 }
 
-/** Returns the error for an open engine that has lost its directory or its WAL. */
+/** Returns the error for an open store that has lost its directory. */
 export function lostFiles(folder: string): EngineError {
   return corruptionError(`the files in ${folder} were deleted, moved or replaced while in use`);
 }

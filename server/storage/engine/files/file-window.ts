@@ -1,6 +1,5 @@
 /** Reads a file mostly sequentially through one reused buffer, since allocating would cost more than reading. */
 import { type FileHandle, open } from 'node:fs/promises';
-import type { Pause } from '../engine.ts';
 import { readFailure } from './corruption.ts';
 
 const WINDOW_BYTES = 1024 * 1024;
@@ -8,23 +7,21 @@ const WINDOW_BYTES = 1024 * 1024;
 export class FileWindow {
   readonly size: number;
   readonly #file: FileHandle;
-  readonly #pause: Pause | undefined;
   readonly #windowBytes: number;
   #buffer = Buffer.alloc(0);
   #start = 0;
   #end = 0;
 
-  private constructor(file: FileHandle, size: number, windowBytes: number, pause?: Pause) {
+  private constructor(file: FileHandle, size: number, windowBytes: number) {
     this.#file = file;
     this.size = size;
     this.#windowBytes = windowBytes;
-    this.#pause = pause;
   }
 
-  static async open(path: string, windowBytes = WINDOW_BYTES, pause?: Pause): Promise<FileWindow> {
+  static async open(path: string, windowBytes = WINDOW_BYTES): Promise<FileWindow> {
     const file = await open(path, 'r');
     try {
-      return new FileWindow(file, (await file.stat()).size, windowBytes, pause);
+      return new FileWindow(file, (await file.stat()).size, windowBytes);
     } catch (error: unknown) {
       await file.close();
       throw error;
@@ -32,8 +29,8 @@ export class FileWindow {
   }
 
   /** Opens the file, runs `work` on it, and closes it. */
-  static async over<T>(path: string, work: (file: FileWindow) => Promise<T>, pause?: Pause): Promise<T> {
-    const file = await FileWindow.open(path, WINDOW_BYTES, pause);
+  static async over<T>(path: string, work: (file: FileWindow) => Promise<T>): Promise<T> {
+    const file = await FileWindow.open(path, WINDOW_BYTES);
     try {
       return await work(file);
     } catch (error: unknown) {
@@ -50,7 +47,6 @@ export class FileWindow {
   /** Returns at least `bytes` bytes from offset `at`, fewer at the end of the file. Valid until the next call. */
   async from(at: number, bytes: number): Promise<Buffer> {
     if (at < this.#start || Math.min(at + bytes, this.size) > this.#end) {
-      await this.#pause?.();
       const room = Math.max(bytes, this.#windowBytes);
       if (room > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(room);
       this.#start = at;

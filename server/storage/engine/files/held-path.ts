@@ -1,16 +1,16 @@
-import { type BigIntStats, closeSync, fstatSync, fsync, openSync, readSync, statSync } from 'node:fs';
-import { promisify } from 'node:util';
+import { closeSync, fstatSync, openSync, type Stats, statSync } from 'node:fs';
+import { systemErrorCode } from '../../files.ts';
 
 /** A file or directory that stays open, so that no other can get its inode, and its path can be compared with it. */
 export class HeldPath {
   readonly path: string;
   readonly #descriptor: number;
-  #held: BigIntStats;
+  #held: Stats;
 
-  constructor(path: string) {
+  constructor(path: string, descriptor = openSync(path, 'r')) {
     this.path = path;
-    this.#descriptor = openSync(path, 'r');
-    this.#held = fstatSync(this.#descriptor, { bigint: true });
+    this.#descriptor = descriptor;
+    this.#held = fstatSync(descriptor);
   }
 
   /** The size of the open file, even if it was deleted. */
@@ -18,30 +18,27 @@ export class HeldPath {
     return fstatSync(this.#descriptor).size;
   }
 
-  /** Returns the file's status if the path still leads to the open file. Usually it costs one `stat`. */
-  find(): BigIntStats | 'missing' | 'replaced' {
-    const found = statSync(this.path, { bigint: true, throwIfNoEntry: false });
-    if (found === undefined) return 'missing';
-    // Some file systems renumber their inodes, so the open file must confirm a difference.
-    if (!this.#isHeldFile(found)) this.#held = fstatSync(this.#descriptor, { bigint: true });
-    return this.#isHeldFile(found) ? found : 'replaced';
-  }
-
-  /** Returns the first `bytes` bytes, or all of a shorter file. */
-  readStart(bytes: number): Buffer {
-    const start = Buffer.alloc(bytes);
-    return start.subarray(0, readSync(this.#descriptor, start, 0, bytes, 0));
-  }
-
-  sync(): Promise<void> {
-    return promisify(fsync)(this.#descriptor);
+  /**
+   * Returns whether the path no longer leads to the open file, or the file no longer has `size` bytes. It costs one `stat`,
+   * which is synchronous because the thread pool would take longer. An error such as a lack of permissions proves no loss.
+   */
+  isLost(size?: number): boolean {
+    try {
+      const found = statSync(this.path, { throwIfNoEntry: false });
+      if (found === undefined) return true;
+      // Some file systems renumber their inodes, so the open file must confirm a difference.
+      if (!this.#isHeldFile(found)) this.#held = fstatSync(this.#descriptor);
+      return !this.#isHeldFile(found) || found.size !== (size ?? found.size);
+    } catch (error: unknown) {
+      return systemErrorCode(error) === 'ENOTDIR';
+    }
   }
 
   close(): void {
     closeSync(this.#descriptor);
   }
 
-  #isHeldFile({ dev, ino }: BigIntStats): boolean {
+  #isHeldFile({ dev, ino }: Stats): boolean {
     return dev === this.#held.dev && ino === this.#held.ino;
   }
 }

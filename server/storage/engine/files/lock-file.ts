@@ -1,42 +1,62 @@
 /**
- * Keeps an engine away from a `LOCK` file that its own process has locked. Closing any descriptor of a file releases the
- * process's POSIX lock on it, and LevelDB opens and closes the file before it refuses a second open.
+ * Locks a store's folder with a POSIX record lock on its file `LOCK`, as the engines of 0.11.0 do, so that one mechanism
+ * keeps out members of either release. Node.js offers such locks only through SQLite: an exclusive transaction on an empty
+ * file takes one, and writes nothing. SQLite also excludes other connections of this process.
  */
-import { fstatSync, readdirSync, statSync } from 'node:fs';
-import { resolve } from 'node:path';
-import { EngineError } from '../engine.ts';
+import { access, constants, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { DatabaseSync } from 'node:sqlite';
+import { systemErrorCode } from '../../files.ts';
+import { asEngineError, EngineError } from '../engine.ts';
+import { HeldPath } from './held-path.ts';
 
-/** The lock files of the engines that are being opened, and may not have a descriptor yet. */
-const opening = new Set<string>();
+export const LOCK_FILE = 'LOCK';
+const SQLITE_BUSY = 5;
+/** On Windows, an engine of 0.11.0 locks the file by denying others to open it. */
+const SQLITE_CANTOPEN = 14;
 
-/** Calls `open`, which locks the engine's directory. Rejects with LOCKED instead if this process uses that directory. */
-export async function openUnlessHeld<T>(folder: string, open: () => Promise<T>): Promise<T> {
-  const path = resolve(folder, 'LOCK');
-  if (opening.has(path) || isOpenInProcess(path)) throw new EngineError('LOCKED', `this process already holds ${path}`);
-  opening.add(path);
-  try {
-    return await open();
-  } finally {
-    opening.delete(path);
-  }
+export interface FolderLock {
+  /** Whether the lock file was deleted or replaced, so that it no longer keeps other processes out. */
+  isLost(): boolean;
+  release(): void;
 }
 
-/** The descriptors also reveal the engines of other threads, and of other copies of this module after a hot reload. */
-function isOpenInProcess(path: string): boolean {
-  const lock = attempt(() => statSync(path, { bigint: true }));
-  if (lock === undefined) return false;
-  // Windows has no such directory, and its locks belong to a handle.
-  const descriptors = attempt(() => readdirSync('/dev/fd')) ?? [];
-  return descriptors.some((descriptor) => {
-    const found = attempt(() => fstatSync(Number(descriptor), { bigint: true }));
-    return found?.ino === lock.ino && found.dev === lock.dev;
+/** Rejects with EngineError LOCKED if the lock is held. No other code may open the file: closing it would end the lock. */
+export async function lockFolder(folder: string): Promise<FolderLock> {
+  const path = join(folder, LOCK_FILE);
+  // SQLite's own errors do not distinguish a full disk from a lack of permissions.
+  await writeFile(path, '', { flag: 'wx', mode: 0o600 }).catch((error: unknown) => {
+    if (systemErrorCode(error) !== 'EEXIST') throw error;
+    return access(path, constants.R_OK | constants.W_OK);
   });
+  let database: DatabaseSync | undefined;
+  try {
+    database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(path);
+    database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+    return heldLock(database, new HeldPath(path));
+  } catch (error: unknown) {
+    database?.close();
+    if (!isHeldElsewhere(error)) throw asEngineError(error);
+    throw new EngineError('LOCKED', `${path} is locked`, { cause: error });
+  }
 }
 
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
+/** The locks that are held. The garbage collector would close a database that nothing refers to. */
+const held = new Set<DatabaseSync>();
+
+function heldLock(database: DatabaseSync, file: HeldPath): FolderLock {
+  held.add(database);
+  return {
+    isLost: () => file.isLost(),
+    release() {
+      if (!held.delete(database)) return;
+      file.close();
+      database.close();
+    },
+  };
+}
+
+function isHeldElsewhere(error: unknown): boolean {
+  const code = error instanceof Error && 'errcode' in error ? error.errcode : undefined;
+  return code === SQLITE_BUSY || (code === SQLITE_CANTOPEN && process.platform === 'win32');
 }

@@ -16,25 +16,17 @@ export interface Manifest {
   readonly firstWal: number;
   /** Every operation up to this sequence number is in a table or in a WAL file that is replayed. */
   readonly lastSequence: number;
-  /** Every operation up to this sequence number is in a table. Only RocksDB records it; for LevelDB it is 0. */
-  readonly flushedSequence: number;
-  /** Set if a crash left the last record (version edit) of the MANIFEST file incomplete. */
-  readonly tornTail: TornTail | undefined;
-}
-
-export interface TornTail {
   readonly path: string;
-  /** The offset in the MANIFEST file of its last record, which a crash left incomplete. */
-  readonly at: number;
   /** The size of the file when it was read. */
   readonly size: number;
+  /** The offset of the last record (version edit), if a crash left that record incomplete. */
+  readonly tornAt: number | undefined;
 }
 
 interface Draft {
   readonly tables: Map<number, Table>;
   firstWal: number;
   lastSequence: number | undefined;
-  flushedSequence: number;
 }
 
 /** The field tags of a VersionEdit. Only RocksDB uses those from 100 on. */
@@ -51,6 +43,7 @@ const field = {
   newFile4: 103,
   columnFamily: 200,
   mostColumnFamilies: 203,
+  atomicGroup: 300,
 } as const;
 /** A tag with this bit set marks a length-prefixed field that is safe to skip. */
 const OPTIONAL = 1 << 13;
@@ -59,9 +52,9 @@ const LAST_DETAIL = 1;
 
 /** Reads a manifest, ignoring a torn last edit, which never took effect. Rejects with EngineError CORRUPTION. */
 export async function readManifest(path: string): Promise<Manifest> {
-  const draft: Draft = { tables: new Map(), firstWal: 0, lastSequence: undefined, flushedSequence: 0 };
+  const draft: Draft = { tables: new Map(), firstWal: 0, lastSequence: undefined };
   let tornAt: number | undefined;
-  const size = await readWalRecords(path, Infinity, (record) => {
+  const size = await readWalRecords(path, (record) => {
     if (record.isGap && !record.isTorn) throw corruptFile(path, tornAt ?? record.at);
     // Only the manifest's last edit can be torn, and it yields one gap (unreadable bytes) per block that it spans. If
     // another edit starts after a gap, the file is corrupt.
@@ -71,7 +64,7 @@ export async function readManifest(path: string): Promise<Manifest> {
   });
   const { lastSequence } = draft;
   if (lastSequence === undefined) throw corruptFile(path, tornAt ?? size);
-  return { ...draft, lastSequence, tornTail: tornAt === undefined ? undefined : { path, at: tornAt, size } };
+  return { ...draft, lastSequence, path, size, tornAt };
 }
 
 function takeEdit(draft: Draft, bytes: Buffer): boolean {
@@ -110,6 +103,7 @@ function takeField(draft: Draft, edit: WireReader): boolean {
     case field.leastLog:
     case field.columnFamily:
     case field.mostColumnFamilies:
+    case field.atomicGroup:
       edit.varint();
       return true;
     default:
@@ -125,8 +119,8 @@ function takeNewFile(draft: Draft, edit: WireReader, hasDetails: boolean): void 
   const size = edit.varint();
   draft.tables.set(number, { size, firstKey: copyUserKey(edit.bytes()), lastKey: copyUserKey(edit.bytes()) });
   if (!hasDetails) return;
-  edit.varint(); // Skip the table's smallest sequence number.
-  draft.flushedSequence = Math.max(draft.flushedSequence, edit.varint());
+  edit.varint(); // The table's smallest sequence number.
+  edit.varint(); // The table's largest sequence number.
   while (edit.varint() > LAST_DETAIL) edit.bytes();
 }
 

@@ -8,7 +8,7 @@ import { FileWindow } from './file-window.ts';
 
 const BLOCK_BYTES = 32 * 1024;
 /** A fragment header: checksum (4 bytes), length (2) and type (1). */
-export const HEADER_BYTES = 7;
+const HEADER_BYTES = 7;
 /** The smallest unit that a disk writes. */
 const SECTOR_BYTES = 512;
 
@@ -21,7 +21,7 @@ export interface WalRecord {
   readonly isGap: false;
   /** The offset of the record in the file. */
   readonly at: number;
-  /** The record's payload, or at least the requested prefix of it. Valid until the next record. */
+  /** Valid until the next record. */
   readonly payload: Buffer;
   /** Whether the record follows corrupt or torn bytes in the same 32 KiB block, so that the engine skips it. */
   readonly isSkipped: boolean;
@@ -36,23 +36,12 @@ export interface WalGap {
   readonly begunAt?: number | undefined;
 }
 
-/**
- * Whether the first `HEADER_BYTES` of a WAL are zeros, which no header is. The engine continues at its old offset in an
- * emptied file, which leaves zeros before that offset.
- */
-export function startsWithHole(start: Buffer): boolean {
-  return start.length === HEADER_BYTES && start.every((byte) => byte === 0);
-}
-
 type Visit = (record: WalRecord | WalGap) => void;
 
-/**
- * Calls `visit` for each record of a WAL file, and for each gap (torn or corrupt bytes). A payload longer than
- * `payloadBytes` may be passed truncated to that length. Returns the file size.
- */
-export function readWalRecords(path: string, payloadBytes: number, visit: Visit): Promise<number> {
+/** Calls `visit` for each record of a WAL file, and for each gap (torn or corrupt bytes). Returns the file size. */
+export function readWalRecords(path: string, visit: Visit): Promise<number> {
   return FileWindow.over(path, async (file) => {
-    const records = new RecordReader(payloadBytes, visit);
+    const records = new RecordReader(visit);
     for (let at = 0; at < file.size; at += BLOCK_BYTES) {
       const block = (await file.from(at, BLOCK_BYTES)).subarray(0, BLOCK_BYTES);
       for (const fragment of readFragments(block, at + block.length >= file.size))
@@ -77,19 +66,16 @@ interface PartialRecord {
   readonly at: number;
   /** The record's fragments read so far. They are copies, because the next read may overwrite the file buffer. */
   readonly data: Buffer[];
-  bytes: number;
   isSkipped: boolean;
 }
 
 /** Assembles fragments into records. */
 class RecordReader {
-  readonly #payloadBytes: number;
   readonly #visit: Visit;
   #begun: PartialRecord | undefined;
   #isBehindGap = false;
 
-  constructor(payloadBytes: number, visit: Visit) {
-    this.#payloadBytes = payloadBytes;
+  constructor(visit: Visit) {
     this.#visit = visit;
   }
 
@@ -105,15 +91,13 @@ class RecordReader {
     this.#isBehindGap = false;
     const { data: payload, isSkipped } = fragment;
     if (fragment.type === FULL) return this.#visit({ isGap: false, at, payload, isSkipped });
-    const begun = (this.#begun ??= { at, data: [], bytes: 0, isSkipped: false });
+    const begun = (this.#begun ??= { at, data: [], isSkipped: false });
     begun.isSkipped ||= isSkipped;
-    const wanted = payload.subarray(0, this.#payloadBytes - begun.bytes);
-    if (wanted.length > 0) begun.data.push(Buffer.from(wanted));
-    begun.bytes += wanted.length;
+    begun.data.push(Buffer.from(payload));
     if (fragment.type !== LAST) return;
     this.#begun = undefined;
     const whole = { isGap: false, at: begun.at, isSkipped: begun.isSkipped } as const;
-    this.#visit({ ...whole, payload: Buffer.concat(begun.data, begun.bytes) });
+    this.#visit({ ...whole, payload: Buffer.concat(begun.data) });
   }
 
   end(fileSize: number): void {

@@ -12,7 +12,7 @@ const SMALL: LogView & NeededLog = {
   startIndex: 1000,
   lastIndex: 1210,
   logBytes: 10_000,
-  durableIndex: 1200,
+  writtenIndex: 1200,
   neededIndex: Infinity,
   peers: [],
 };
@@ -33,8 +33,8 @@ interface Case {
 
 const CASES: readonly Case[] = [
   { name: 'keeps the catch-up entries before the durable applied index', log: {}, target: 1150 },
-  { name: 'waits until snapshotCount is exceeded', log: { durableIndex: 1100 }, target: undefined },
-  { name: 'starts when snapshotCount is exceeded by one', log: { durableIndex: 1101 }, target: 1051 },
+  { name: 'waits until snapshotCount is exceeded', log: { writtenIndex: 1100 }, target: undefined },
+  { name: 'starts when snapshotCount is exceeded by one', log: { writtenIndex: 1101 }, target: 1051 },
   { name: 'keeps a log that has only the catch-up entries', log: { startIndex: 1150 }, target: undefined },
   { name: 'uses the durable applied index, not the last index', log: { lastIndex: 90_000 }, target: 1150 },
   { name: 'keeps what an active follower still needs', log: { peers: [peer(1210), peer(1042)] }, target: 1042 },
@@ -102,7 +102,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'does not wait for snapshotCount above the byte limit',
-    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, durableIndex: 1020 },
+    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, writtenIndex: 1020 },
     target: 1010,
   },
   {
@@ -112,7 +112,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'keeps entries that are not durably applied, even above the byte limit',
-    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, durableIndex: 1000 },
+    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, writtenIndex: 1000 },
     target: undefined,
   },
 ];
@@ -125,12 +125,12 @@ describe('Raft log trimming', () => {
   }
 
   it('never removes entries whose applied state is not yet durable', () => {
-    for (let durableIndex = 1000; durableIndex < 1400; durableIndex += 7) {
+    for (let writtenIndex = 1000; writtenIndex < 1400; writtenIndex += 7) {
       for (const logBytes of [0, USUAL_BUDGET.logBytesMax + 1]) {
         for (const catchUp of [0, 50]) {
-          const log = { ...SMALL, lastIndex: 1500, durableIndex, logBytes };
+          const log = { ...SMALL, lastIndex: 1500, writtenIndex, logBytes };
           const target = trimTarget(log, log, { ...OPTIONS, snapshotCatchUpEntries: catchUp });
-          expect(target ?? 0).toBeLessThanOrEqual(durableIndex);
+          expect(target ?? 0).toBeLessThanOrEqual(writtenIndex);
         }
       }
     }

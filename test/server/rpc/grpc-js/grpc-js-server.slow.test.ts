@@ -41,7 +41,6 @@ it('members with the built-in and the grpc-js server replicate, send snapshots a
       ...memberFlags(name, peerUrls),
       'grpc-server': SERVERS[name],
       'data-dir': join(folder, name),
-      'storage-engine': 'classic-level',
       'snapshot-count': 10,
       'snapshot-catchup-entries': 0,
       'listen-client-urls': 'https://127.0.0.1:0',
