@@ -7,13 +7,9 @@ import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.ts';
 import { WALL_START } from '../../../../testing/virtual/process.ts';
 import type { Plan } from '../plan/plan-types.ts';
 import type { CronRecords, HeldRecords, Holding } from '../world/workload-deps.ts';
+import { earlyMsMax } from './cron-early.ts';
 import type { Findings } from './findings.ts';
 
-/** How early a slot may be claimed, to allow for the skew between members' clocks. */
-const EARLY_MS = 50;
-/** The maximum relative drift of an SDK clock. `MEMBER_DRIFT` is that of a member's clock at full fault strength. */
-const DRIFT = 0.011;
-const MEMBER_DRIFT = 0.1;
 const EXCLUSIVE = { mode: 'exclusive', weight: 1, capacity: 0 } as const;
 
 export interface CronRunning {
@@ -78,9 +74,8 @@ function contextOf(plan: Plan, instances: readonly CronInstance[], held: HeldRec
   return {
     earlyMs(by, at) {
       if (!areMemberClocksSynchronized(plan)) return undefined;
-      // The process's last time sample from a member is at most as old as the process, and has drifted since then.
-      const ageMs = at - (instances.find(({ name }) => name === by)?.from ?? WALL_START);
-      return EARLY_MS + (DRIFT + MEMBER_DRIFT * (plan.faults.clockRate ?? 0)) * ageMs;
+      const startedAt = instances.find(({ name }) => name === by)?.from ?? WALL_START;
+      return earlyMsMax(plan.faults.clockRate ?? 0, { clusterAgeMs: at - WALL_START, processAgeMs: at - startedAt });
     },
     wasTaken(slot, overlap, from, to) {
       const lock = `\0cron/${schedule}${overlap === 'allow' ? ` ${new Date(slot).toISOString()}` : ''}`;
