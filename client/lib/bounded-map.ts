@@ -1,8 +1,7 @@
-/**
- * A cache with a size limit. When it is full, setting a new key evicts the key that was set longest ago.
- * Add entries only with `set`: the inherited `getOrInsert` and `getOrInsertComputed` bypass the limit.
- */
-export class BoundedMap<Key, Value> extends Map<Key, Value> {
+import { MapWithCustomSet } from '../../common/map-with-custom-set.ts';
+
+/** A cache with a size limit. When it is full, setting a new key evicts the key that was set longest ago. */
+export class BoundedMap<Key, Value> extends MapWithCustomSet<Key, Value> {
   readonly #sizeMax: number;
 
   constructor(sizeMax: number) {

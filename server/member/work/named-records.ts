@@ -1,3 +1,4 @@
+import { MapWithCustomSet } from '../../../common/map-with-custom-set.ts';
 import type { ByteString } from '../../lib/bytes.ts';
 import { groupOf, keepRare } from '../../stats/lock-groups.ts';
 
@@ -6,11 +7,8 @@ export const RECORDS_MAX = 1_000;
 /** At the limit, the records are reduced to this number, so that the selection does not run for each new one. */
 const RECORDS_KEPT = 750;
 
-/**
- * A bounded map by the name of a lock or key. Many similar names cannot displace a rare one.
- * Add entries only with `set`: the inherited `getOrInsert` and `getOrInsertComputed` bypass the limit.
- */
-export class NamedRecords<Item> extends Map<ByteString, Item> {
+/** A bounded map by the name of a lock or key. Many similar names cannot displace a rare one. */
+export class NamedRecords<Item> extends MapWithCustomSet<ByteString, Item> {
   override set(name: ByteString, item: Item): this {
     // The order of the map is that of the last update, so the records that are dropped are the idle ones.
     this.delete(name);
