@@ -92,6 +92,13 @@ const http2Requests = Object.entries({
 }));
 const badRequests: readonly BadRequest[] = [...http1Requests, ...http2Requests];
 
+/**
+ * Shorter than the default of `expect.poll`, because the HTTP/2 keepalive would hide a leak: the member pings a silent
+ * client after 30 s, which reveals a reset, and closes the connection 20 s later. Those times count from the request, so
+ * this limit leaves 5 s for the requests to the other ports.
+ */
+const CLOSE_WAIT_MS = 25_000;
+
 const authority = new Authority();
 const { cert, key, certFile, keyFile } = authority.issue('member');
 
@@ -203,7 +210,7 @@ describe.each(['builtin', 'grpc-js'])('a member with --grpc-server=%s', (grpcSer
 
       expect.soft(uncaught).toEqual([]);
       const open = (): string[] => [...connections].filter(([, socket]) => !socket.destroyed).map(([name]) => name);
-      await expect.poll(open, { timeout: 15_000 }).toEqual([]);
+      await expect.poll(open, { timeout: CLOSE_WAIT_MS }).toEqual([]);
       await roundTrip();
     },
   );
