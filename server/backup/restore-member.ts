@@ -18,6 +18,7 @@ import {
   writeIdentity,
 } from '../storage/data-dir/identity.ts';
 import { DataDirectoryError } from '../storage/storage-errors.ts';
+import { clusterOp } from '../storage/state-cluster.ts';
 import { startLog, type StoreDisk } from '../storage/store-disk.ts';
 import { restoreGrant } from './restored-locks.ts';
 
@@ -132,7 +133,11 @@ async function restoreInto(disk: StoreDisk, options: RestoreMemberOptions): Prom
   // These keys sort before the key history. A table file with both would overlap the other table files, and the engine
   // would compact them all at the first start.
   await engine.flush();
-  await engine.write([appliedOp(FIRST_GENERATION, applied), ...head.map((write) => stateOp(FIRST_GENERATION, write))]);
+  await engine.write([
+    clusterOp(identity.clusterId),
+    appliedOp(FIRST_GENERATION, applied),
+    ...head.map((write) => stateOp(FIRST_GENERATION, write)),
+  ]);
   await engine.flush();
   await startLog(disk, firstLog(identity, applied));
   return restored;

@@ -106,9 +106,8 @@ async function saveNewCluster(
     nowMs,
   );
   const applied = { ...start, revision, level: machine.level };
-  const hardState = { term, vote: memberId, commit: index };
   // The operator accepts this member's state, and the new applied point clears a record that the state has diverged.
-  const alone = await store.startNewCluster({ clusterId, hardState, writes, applied });
+  const alone = await store.startNewCluster({ clusterId, writes, applied });
   logger.warn('this member is now the only member of its cluster', { clusterId, removed: others });
   logger.warn(TOKENS, { revision });
   return alone;

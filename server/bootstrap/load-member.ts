@@ -41,7 +41,10 @@ export async function loadMember(
   // A service manager restarts a stopped member again and again, which should not load the state each time.
   const wasStopped = identity.guard?.conflict !== undefined;
   if (wasStopped) await guard.beforeServing([]);
-  const { loaded: found, machine } = await loadCommitted(store, await store.load(), heap);
+  const stored = await store.load();
+  // A member that has exited on a full disk would otherwise replay its log, and fail to flush again.
+  if (config.dataDir !== ':memory:') await context.diskSpace.enough(unappliedBytes(stored));
+  const { loaded: found, machine } = await loadCommitted(store, stored, heap);
   const { clusterId, memberId, boot, hardState, applied } = found;
   const point = { term: hardState.term, applied: applied.index, revision: machine.revision };
   // Log the last entry's term and index: after quorum loss, operators compare them to find the most recent member.
@@ -79,6 +82,10 @@ export async function loadMember(
   const members = machine.members();
   const loaded = await resyncState({ store, loaded: found, members, initialCluster, certificates, logger, signal });
   return { ...(await loadCommitted(store, loaded, heap)), bootstrapDisks, guard };
+}
+
+function unappliedBytes({ entries, applied }: LoadedMember): number {
+  return entries.reduce((sum, { index, data }) => sum + (index > applied.index ? data.length : 0), 0);
 }
 
 /** Builds the state machine from the store, and applies the committed entries that the stored state lacks. */

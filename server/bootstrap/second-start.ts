@@ -18,9 +18,13 @@ const RETRY_MS = 100;
 export async function refuseSecondStart(config: ServerConfig, diskCalls: DiskCalls): Promise<void> {
   // Opening the data directory reports an identity that cannot be read.
   const stored = await diskCalls.watch(readIdentity(identityFileIn(config.dataDir))).catch(() => undefined);
-  // No member runs on a new or restored directory, and its start may wait for peers long before it needs its ports.
-  if (stored?.phase !== 'ready' || stored.pendingRestore !== undefined) return;
-  const urls = [...config.listenPeerUrls, ...config.listenClientUrls, ...(config.listenClientHttpUrls ?? [])];
+  if (stored === undefined) return;
+  // The start on a new or restored directory may wait for peers long before it needs its ports. But a member of 0.11.0 that
+  // waits holds no lock, so only its peer port keeps its directory from being converted.
+  const mayWait = stored.phase !== 'ready' || stored.pendingRestore !== undefined;
+  if (mayWait && stored.oldEngine === undefined) return;
+  const { listenPeerUrls, listenClientUrls, listenClientHttpUrls = [] } = config;
+  const urls = mayWait ? listenPeerUrls : [...listenPeerUrls, ...listenClientUrls, ...listenClientHttpUrls];
   let inUse = await findUrlInUse(urls);
   if (inUse === undefined) return;
   await refuseLocked(config.dataDir);

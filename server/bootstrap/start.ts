@@ -156,7 +156,6 @@ async function createContext(
 async function startOnDisk(config: ServerConfig, context: StartContext): Promise<RunningServer> {
   const opened = await context.diskSpace.opening(() => openStore(config, context));
   try {
-    if (config.dataDir !== ':memory:') await context.diskSpace.enough();
     const member = await loadMember(opened, config, context);
     await opened.restartCheck?.keepIdentity();
     const services = await buildServices(opened, member, config, context);

@@ -20,7 +20,7 @@ const OPEN_POLLS_MAX = 15;
 const FREE_BYTES_MIN = 16 * 1024 * 1024;
 const FREE_SHARE_MIN = 0.01;
 /** Room for the data that the engine has accepted, and has not flushed to a table file yet. */
-const UNFLUSHED_BYTES_MAX = 64 * 1024 * 1024;
+const UNFLUSHED_BYTES_MAX = 40 * 1024 * 1024;
 /**
  * How many times free disk space is checked, 2 s apart, before an incoming snapshot is rejected for lack of space. The
  * sender gives up after 30 s without progress.
@@ -79,12 +79,13 @@ export class DiskSpace {
     }
   }
 
-  /** Resolves when the disk has the minimum free space for running. */
-  async enough(): Promise<void> {
+  /** Resolves when the disk has the minimum free space for running, and for flushing the state of `replayedBytes` of entries. */
+  async enough(replayedBytes = 0): Promise<void> {
     for (;;) {
       const { free, least, freeFiles } = await this.#left();
-      if (free >= least) return;
-      await this.#pause({ freeBytes: free, neededBytes: least, ...(freeFiles !== undefined && { freeFiles }) });
+      const neededBytes = least + Math.min(replayedBytes, UNFLUSHED_BYTES_MAX);
+      if (free >= neededBytes) return;
+      await this.#pause({ freeBytes: free, neededBytes, ...(freeFiles !== undefined && { freeFiles }) });
     }
   }
 

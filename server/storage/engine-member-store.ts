@@ -3,8 +3,6 @@ import { assert } from '../../common/assert.ts';
 import type { Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.ts';
 import type { Revision } from '../state/model/result.ts';
 import * as keys from './codec/keys.ts';
-import { appliedOp } from './codec/record-ops.ts';
-import { encodeInSlices } from './codec/state-ops.ts';
 import type { Engine, EngineIterator, Pause } from './engine/engine.ts';
 import { RangeCleaner } from './engine/range-cleaner.ts';
 import { openBackupOf } from './etcd-snapshot/backup.ts';
@@ -15,7 +13,6 @@ import type { AppliedPoint, LoadedMember, MemberStore, NewCluster, SaveBatch, St
 import type { BackupReader, SnapshotReader, SnapshotWriter, StateRecords, StoredRevision } from './member-store.ts';
 import { ReadGuard } from './read-guard.ts';
 import { compactInParts } from './reclaim.ts';
-import { copyState } from './snapshot/copy-state.ts';
 import { EngineSnapshotReader } from './snapshot/snapshot-reader.ts';
 import { EngineSnapshotWriter, type StagedSnapshot } from './snapshot/snapshot-writer.ts';
 import type { StateHashes } from './state-hash.ts';
@@ -149,7 +146,8 @@ export class EngineMemberStore implements MemberStore {
   async receiveSnapshot(): Promise<SnapshotWriter> {
     assert(this.#unloaded === undefined, 'receiveSnapshot before load');
     await this.#receiver?.abort();
-    const target = { engine: this.#engine, clusterId: this.#clusterId, generation: this.#takeGeneration() };
+    const target = { engine: this.#engine, clusterId: this.#clusterId, generation: this.#nextGeneration };
+    this.#nextGeneration += 1;
     this.#receiver = new EngineSnapshotWriter(
       { ...target, knownLevel: this.#knownLevel, room: this.#host.roomForSnapshot },
       {
@@ -193,16 +191,8 @@ export class EngineMemberStore implements MemberStore {
     return this.#loaded(keptEntries ?? []);
   }
 
-  async startNewCluster({ clusterId, hardState, writes, applied }: NewCluster): Promise<LoadedMember> {
-    await this.#writer.settled();
-    const generation = this.#takeGeneration();
-    await copyState(this.#engine, this.#generation, generation, this.#host.roomForSnapshot);
-    const { ops, hashes } = await encodeInSlices(generation, writes, this.#host.pause);
-    this.hashes.add(hashes, [{ writes: writes.length, revision: applied.revision }], applied.index);
-    const sum = this.hashes.latest;
-    await this.#engine.write([...ops, appliedOp(generation, applied, { sum, divergedIndex: 0 })]);
-    await this.#engine.flush();
-    await this.#install({ generation, applied, sum, hardState, clusterId });
+  async startNewCluster(cluster: NewCluster): Promise<LoadedMember> {
+    await this.#writer.startNewCluster(cluster);
     return this.#loaded([]);
   }
 
@@ -255,11 +245,6 @@ export class EngineMemberStore implements MemberStore {
 
   get #clusterId(): bigint {
     return this.#writer.metadata.clusterId;
-  }
-
-  #takeGeneration(): number {
-    this.#nextGeneration += 1;
-    return this.#nextGeneration - 1;
   }
 
   async #install(installation: Installation): Promise<void> {

@@ -34,6 +34,11 @@ export interface StoreVersion {
   readonly level: number;
 }
 
+/** Returns `version` itself if it already has the feature level. */
+export function atLevel<Version extends StoreVersion>(version: Version, level: number): Version {
+  return level <= version.level ? version : { ...version, level, format: Math.max(version.format, formatAt(level)) };
+}
+
 export interface Migration {
   /** The resulting format. The migration reads format `to - 1`. */
   readonly to: number;

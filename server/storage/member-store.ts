@@ -53,9 +53,9 @@ export interface SaveBatch {
 /** The first state of a cluster that `--force-new-cluster` creates. */
 export interface NewCluster {
   readonly clusterId: bigint;
-  readonly hardState: HardState;
   /** The writes that lead from the stored state to `applied`. */
   readonly writes: readonly StateWrite[];
+  /** Directly follows the log's last entry, in a new term. */
   readonly applied: AppliedPoint;
 }
 
@@ -164,7 +164,7 @@ export interface MemberStore {
    * applied index and log start switch atomically, so a crash leaves either the old or the new state.
    */
   installSnapshot(meta: SnapshotMeta, hardState: HardState): Promise<void>;
-  /** Atomically and durably replaces the cluster ID and the state, and discards the log. It copies the state first. */
+  /** Atomically and durably replaces the cluster ID and the state, and discards the log. */
   startNewCluster(cluster: NewCluster): Promise<LoadedMember>;
   /** Returns the disk usage of the log and the state in bytes. */
   allocatedBytes(): Promise<number>;

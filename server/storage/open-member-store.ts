@@ -1,6 +1,7 @@
 /**
  * Opens a member's store: verifies that the data directory belongs to this member, initializes it on the first boot, and
- * increments the boot count. A directory that does not match is rejected and left unchanged.
+ * increments the boot count. A directory that does not match is rejected and left unchanged. The later scan of the state
+ * verifies the blocks of its tables.
  *
  * The steps of the first boot, and the effect of a crash after each:
  *   identity `creating`       nothing was acknowledged, so the next start initializes again
@@ -22,14 +23,15 @@ import {
   type StoredIdentity,
   writeIdentity,
 } from './data-dir/identity.ts';
-import type { Engine } from './engine/engine.ts';
+import { type Engine, EngineError } from './engine/engine.ts';
 import { RangeCleaner } from './engine/range-cleaner.ts';
 import { EngineMemberStore } from './engine-member-store.ts';
 import { FIRST_GENERATION, firstLog, memberWrite, SEEDED_LOG_START, seedCounters } from './first-state.ts';
 import { type Migration, MIGRATIONS } from './formats.ts';
-import { holdsLog, readLog } from './log/read-log.ts';
+import { hasGrown, holdsLog, readLog } from './log/read-log.ts';
 import { deleteLog, SegmentLog } from './log/segment-log.ts';
 import type { MemberStore } from './member-store.ts';
+import { clusterOp } from './state-cluster.ts';
 import { startLog, type StoreDisk } from './store-disk.ts';
 import type { StoreHost } from './store-host.ts';
 import { checkStore, emptiedError, type StoreOwner } from './stored-state.ts';
@@ -64,9 +66,12 @@ export async function openMemberStore(options: OpenMemberStoreOptions): Promise<
     const origin: Origin = { bootstrapDisks: file?.bootstrapDisks ?? new Map(), guard: file?.guard, isAlone: false };
     if (await isFirstBoot(options, file)) await firstBoot(options, origin, file?.phase === 'joining');
     const stored = await readLog(logFolder);
-    const state = await checkStore(stored, engine, file, options);
+    const { state, forced } = await checkStore(stored, engine, file, options);
     await engine.enableWrites();
+    // Only a member whose lock files were deleted can still have been running. It stops when the engine becomes writable.
+    if (await hasGrown(logFolder, stored)) throw new EngineError('LOCKED', `${logFolder.path} was written meanwhile`);
     log = await SegmentLog.open(logFolder, stored, segmentSizes);
+    if (forced !== undefined) await log.append({ ...forced, discardsEntries: true });
     await migrate(engine, log, options.migrations ?? MIGRATIONS);
     const { metadata, hardState } = log.position;
     await log.append({
@@ -77,7 +82,7 @@ export async function openMemberStore(options: OpenMemberStoreOptions): Promise<
     const { clusterId, memberId } = metadata;
     if (file?.phase !== 'ready') await writeIdentity(identityFile, { clusterId, memberId, phase: 'ready', ...origin });
     else if (file.clusterId !== clusterId) await writeIdentity(identityFile, forcedIdentity(file, clusterId));
-    return new EngineMemberStore({ engine, log, entries: stored.entries, state, knownLevel }, options);
+    return new EngineMemberStore({ engine, log, entries: (forced ?? stored).entries, state, knownLevel }, options);
   } catch (error: unknown) {
     await log?.close().catch(() => undefined);
     await engine.close();
@@ -115,6 +120,7 @@ async function firstBoot(options: OpenMemberStoreOptions, origin: Origin, isJoin
   await deleteLog(logFolder);
   await new RangeCleaner(engine).clean(everyKey);
   await engine.write([
+    clusterOp(identity.clusterId),
     appliedOp(FIRST_GENERATION, applied),
     ...writes.map((write) => stateOp(FIRST_GENERATION, write)),
   ]);

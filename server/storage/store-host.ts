@@ -14,7 +14,7 @@ export interface StoreHost {
   readonly onLogRepaired?: (description: string) => void;
   /** Creates a backup on another thread. If it returns undefined, the store creates it on the main thread. */
   readonly openBackup?: (source: BackupSource) => Promise<BackupReader | undefined>;
-  /** Waits for disk space to continue a new copy of the state after `writtenBytes`. Rejects with SnapshotError. */
+  /** Waits for disk space to continue an incoming snapshot after `writtenBytes`. Rejects with SnapshotError. */
   readonly roomForSnapshot?: (writtenBytes: number) => Promise<void>;
 }
 

@@ -5,7 +5,7 @@
  * 2. The log drops an entry only when the engine has flushed the state of that entry.
  * 3. The log names a new generation only when the engine has flushed it. The old one is deleted afterward.
  *
- * After any crash, therefore, logStart.index <= applied.index <= lastIndex.
+ * After any crash, therefore, logStart.index <= applied.index <= lastIndex. state-cluster.ts has the one exception.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../common/assert.ts';
@@ -13,13 +13,14 @@ import { SerialQueue } from '../lib/serial-queue.ts';
 import type { Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.ts';
 import { appliedOp } from './codec/record-ops.ts';
 import { encode, encodeInSlices, isLarge, type StateOps } from './codec/state-ops.ts';
-import type { Engine, EngineOp } from './engine/engine.ts';
-import { formatAt } from './formats.ts';
+import { type Engine, EngineError, type EngineOp } from './engine/engine.ts';
+import { atLevel } from './formats.ts';
 import type { LogBatch } from './log/log-position.ts';
 import type { LogMetadata } from './log/log-record.ts';
 import type { SegmentLog } from './log/segment-log.ts';
-import type { AppliedBatch, AppliedPoint, SaveBatch } from './member-store.ts';
+import type { AppliedBatch, AppliedPoint, NewCluster, SaveBatch } from './member-store.ts';
 import type { StagedSnapshot } from './snapshot/snapshot-writer.ts';
+import { clusterOp, forcedLog } from './state-cluster.ts';
 import { newOrigin, type StateHash, StateHashes } from './state-hash.ts';
 import { isCorruption } from './storage-errors.ts';
 import type { StoreHost } from './store-host.ts';
@@ -37,8 +38,6 @@ export interface Installation extends StagedSnapshot {
   readonly hardState: HardState;
   /** The log's entries after the new state, if the log keeps them. Otherwise it is discarded. */
   readonly keptEntries?: readonly Entry[] | undefined;
-  /** Replaces the ID of the cluster. */
-  readonly clusterId?: bigint;
 }
 
 /**
@@ -105,21 +104,25 @@ export class StoreWriter {
   }
 
   /** Atomically replaces the state with a flushed generation, and starts the log after that state. */
-  install({ generation, applied, sum, hardState, keptEntries, clusterId }: Installation): Promise<void> {
+  install({ generation, applied, sum, hardState, keptEntries }: Installation): Promise<void> {
     return this.#write(async () => {
       const { index, term, conf } = applied;
       const metadata = { ...atLevel(this.metadata, applied.level), generation, logStart: { index, term, conf } };
-      await this.#append({
-        metadata: clusterId === undefined ? metadata : { ...metadata, clusterId },
-        hardState,
-        discardsEntries: keptEntries === undefined,
-      });
-      this.#applied = applied;
-      this.#unapplied = [...(keptEntries ?? [])];
-      this.#flushedIndex = index;
-      this.#divergedIndex = 0;
+      await this.#append({ metadata, hardState, discardsEntries: keptEntries === undefined });
       this.hashes.restart(applied, sum ?? this.#initialHash(applied));
-      if (this.#log.damage !== undefined) await this.#repairLog();
+      await this.#continueFrom(applied, keptEntries ?? []);
+    });
+  }
+
+  startNewCluster({ clusterId, writes, applied }: NewCluster): Promise<void> {
+    return this.#write(async () => {
+      const { metadata } = this;
+      this.#divergedIndex = 0;
+      const ops = this.#opsOf({ writes, applied }, await encodeInSlices(metadata.generation, writes, this.#host.pause));
+      await this.#engine.write([...ops, clusterOp(clusterId, metadata.clusterId)]);
+      await this.#engine.flush();
+      await this.#append({ ...forcedLog(metadata, clusterId, applied), discardsEntries: true });
+      await this.#continueFrom(applied, []);
     });
   }
 
@@ -153,6 +156,15 @@ export class StoreWriter {
     await this.#log.findDamage().catch(ignore);
     await this.#write(() => (this.#log.damage === undefined ? this.#flush() : this.#repairLog())).catch(ignore);
     await this.#log.close().catch(ignore);
+  }
+
+  /** Call it when the log starts after `applied`, which is flushed. */
+  async #continueFrom(applied: AppliedPoint, entries: readonly Entry[]): Promise<void> {
+    this.#applied = applied;
+    this.#unapplied = [...entries];
+    this.#flushedIndex = applied.index;
+    this.#divergedIndex = 0;
+    await this.#repairLog();
   }
 
   #write(work: () => Promise<void>): Promise<void> {
@@ -212,10 +224,12 @@ export class StoreWriter {
     return raised === this.metadata ? undefined : raised;
   }
 
+  /** A process that has taken the store over neither expects a later record, nor has read it. */
   #append(batch: LogBatch): Promise<void> {
-    // The log would otherwise overwrite the records of a second process, or create files in another member's store.
-    this.#engine.files?.assertInPlace();
-    return this.#log.append(batch);
+    const { files } = this.#engine;
+    files?.assertInPlace();
+    const appended = this.#log.append(batch);
+    return files === undefined ? appended : appended.finally(() => files.assertInPlace());
   }
 
   #opsOf({ writes, ends, applied }: AppliedBatch, { ops, hashes }: StateOps): EngineOp[] {
@@ -289,7 +303,9 @@ export class StoreWriter {
   }
 
   #failInBackground(error: unknown): void {
-    this.#host.onFailure?.(this.#fail(error) as Error);
+    const isClosed = error instanceof EngineError && error.code === 'CLOSED';
+    this.#fail(error);
+    if (!isClosed) this.#host.onFailure?.(error as Error);
   }
 
   /**
@@ -302,12 +318,6 @@ export class StoreWriter {
     const isInitialMember = index <= BOOTSTRAP_INDEX_MAX && conf.voters.length > 0;
     return { origin: isInitialMember ? 0 : newOrigin(this.metadata), sum: 0 };
   }
-}
-
-function atLevel(metadata: LogMetadata, level: number): LogMetadata {
-  return level <= metadata.level
-    ? metadata
-    : { ...metadata, level, format: Math.max(metadata.format, formatAt(level)) };
 }
 
 function rethrowCorruption(error: unknown): undefined {

@@ -11,6 +11,7 @@ import { type Migration, MIGRATIONS, newestFormat, type StoreVersion } from './f
 import type { LogMetadata } from './log/log-record.ts';
 import type { LogContent } from './log/read-log.ts';
 import type { AppliedPoint } from './member-store.ts';
+import { forcedLog, readStateCluster, type StateCluster } from './state-cluster.ts';
 import { CORRUPTION_ADVICE, DataDirectoryError, refuse } from './storage-errors.ts';
 
 /** The member and the release that want to open a store. */
@@ -32,21 +33,40 @@ export interface StoredState extends codec.StateMark {
 
 type StateReader = Pick<Engine, 'get'>;
 
-/** Rejects with DataDirectoryError or StorageCorruptionError. */
+export interface CheckedStore {
+  readonly state: StoredState;
+  /** Set if a crash has interrupted `--force-new-cluster`. It must replace the log. */
+  readonly forced: LogContent | undefined;
+}
+
+/** `cluster` returns the cluster of the state. Rejects with DataDirectoryError or StorageCorruptionError. */
 export async function checkStore(
   log: LogContent,
   state: StateReader,
   file: StoredIdentity | undefined,
   owner: StoreOwner,
-): Promise<StoredState> {
-  checkVersion(log.metadata, owner);
-  checkFile(file, log.metadata);
-  await checkOwner(state, log.metadata, owner);
+  cluster = (): Promise<StateCluster> => readStateCluster(state),
+): Promise<CheckedStore> {
+  const { metadata, entries } = log;
+  checkVersion(metadata, owner);
+  checkFile(file, metadata);
+  await checkOwner(state, metadata, owner);
+  const stored = await readState(state, metadata.generation);
+  const { clusterId, forcedFrom } = await cluster();
+  if (clusterId === metadata.clusterId) {
+    checkPointers(log, stored.applied);
+    return { state: stored, forced: undefined };
+  }
+  if (forcedFrom !== metadata.clusterId || stored.applied.index !== metadata.logStart.index + entries.length + 1)
+    refuse(`the state belongs to cluster ${hexId(clusterId)}, but the log to cluster ${hexId(metadata.clusterId)}`);
+  return { state: stored, forced: forcedLog(metadata, clusterId, stored.applied) };
+}
+
+async function readState(state: StateReader, generation: number): Promise<StoredState> {
   const what = 'the applied point';
-  const record = (await state.get(stateKey(log.metadata.generation, appliedSubkey))) ?? refuse(`${what} is missing`);
+  const record = (await state.get(stateKey(generation, appliedSubkey))) ?? refuse(`${what} is missing`);
   const payload = openRecord(appliedSubkey, record, what);
   const applied = codec.decodeStored(codec.decodeApplied, payload, what);
-  checkPointers(log, applied);
   return { applied, ...codec.decodeStored(codec.decodeMark, payload, what) };
 }
 

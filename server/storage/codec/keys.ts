@@ -1,6 +1,7 @@
 /**
  * The layout of the engine's keys. Numbers are big-endian, so that keys sort in numeric order.
  *
+ *   'cluster'                           the ID of the state's cluster
  *   's' generation u32, table u8, ...   the replicated state: applied point, compacted revision, members,
  *                                       revisions, leases, sessions and replies, grants, users and roles, alarms
  *

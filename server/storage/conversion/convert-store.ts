@@ -28,6 +28,7 @@ import { inSlices } from '../engine/slices.ts';
 import { directoryBytes, ifExists, syncDirectoryEntries } from '../files.ts';
 import { type LogContent, readLog } from '../log/read-log.ts';
 import { SEGMENT_SIZES, SegmentLog } from '../log/segment-log.ts';
+import { clusterOp } from '../state-cluster.ts';
 import { isCorruption } from '../storage-errors.ts';
 import { startLog, type StoreDisk } from '../store-disk.ts';
 import { checkStore, checkVersion, emptiedError, type StoreOwner } from '../stored-state.ts';
@@ -85,7 +86,10 @@ async function copyStore(conversion: Conversion, identity: StoredIdentity, engin
   const pause: Pause = () => onProgress('verifying', 0);
   const old = await OldStore.open(directory, engine, pause);
   const found = await readOldLog(old, await readOldMetadata(old, (version) => checkVersion(version, owner)), pause);
-  const { applied } = await checkStore(found, old, identity, owner);
+  const { clusterId } = found.metadata;
+  const { applied } = (
+    await checkStore(found, old, identity, owner, async () => ({ clusterId, forcedFrom: clusterId }))
+  ).state;
   const log = { ...found, hardState: { ...found.hardState, commit: Math.max(found.hardState.commit, applied.index) } };
   await refuseLocked(directory, [STATE_FOLDER]);
   await deleteFolders(directory, NEW_FOLDERS);
@@ -104,6 +108,7 @@ async function writeCopy(old: OldStore, log: LogContent, { newDisk, onProgress }
   const { engine } = disk;
   try {
     await inNewStore(engine.open());
+    await inNewStore(engine.write([clusterOp(log.metadata.clusterId)]));
     let records = 0;
     for await (const pairs of old.pages(stateRange(log.metadata.generation))) {
       await inNewStore(engine.write(pairs.map(checkedPut)));

@@ -2,28 +2,32 @@
  * Finds damage in the segments of an open log. The log deletes and replaces segments meanwhile, so a segment counts only if
  * `needed` still returns it after its check.
  */
+import { crc32 } from 'node:zlib';
 import type { Pause } from '../engine/engine.ts';
 import { isCorruption } from '../storage-errors.ts';
 import type { LogFolder } from './log-folder.ts';
-import { scanSegment, type SegmentHeader, segmentName } from './segment-format.ts';
+import type { UsedSegment } from './read-log.ts';
+import { type SegmentHeader, segmentName } from './segment-format.ts';
 
-type Needed = () => readonly (SegmentHeader | undefined)[];
+type Needed<Segment> = () => readonly (Segment | undefined)[];
 
 /** Describes the first segment that is missing or has another size. */
-export function findDamagedSegment(folder: LogFolder, needed: Needed): Promise<string | undefined> {
+export function findDamagedSegment(folder: LogFolder, needed: Needed<SegmentHeader>): Promise<string | undefined> {
   return findFirst(needed, async ({ number, bytes }) => folder.findDamage?.(segmentName(number), bytes));
 }
 
-/** Describes the first segment whose content is corrupt. No write may be in flight to these segments. */
-export function scrubSegments(folder: LogFolder, needed: Needed, pause: Pause): Promise<string | undefined> {
-  if (folder.findDamage === undefined) return Promise.resolve(undefined);
-  return findFirst(needed, async ({ logId, number }) => {
-    await pause();
-    const path = `${folder.path}/${segmentName(number)}`;
+/** Describes the first segment whose content differs from what the completed writes have stored. */
+export async function findChangedSegment(
+  folder: LogFolder,
+  needed: Needed<UsedSegment>,
+  pause?: Pause,
+): Promise<string | undefined> {
+  if (folder.findDamage === undefined) return undefined;
+  return findFirst(needed, async ({ number, end, crc }) => {
+    await pause?.();
     try {
-      const found = scanSegment(path, await folder.read(segmentName(number)));
-      const isIntact = found.logId === logId && found.number === number && !found.isTorn && found.payloads.length > 0;
-      return isIntact ? undefined : `${path} is corrupt`;
+      const content = await folder.read(segmentName(number));
+      return crc32(content.subarray(0, end)) === crc ? undefined : `${folder.path}/${segmentName(number)} is corrupt`;
     } catch (error: unknown) {
       // `findDamagedSegment` reports a file that is missing or inaccessible.
       return isCorruption(error) ? error.message : undefined;
@@ -31,12 +35,12 @@ export function scrubSegments(folder: LogFolder, needed: Needed, pause: Pause): 
   });
 }
 
-async function findFirst(
-  needed: Needed,
-  check: (segment: SegmentHeader) => Promise<string | undefined>,
+async function findFirst<Segment>(
+  needed: Needed<Segment>,
+  check: (segment: Segment) => Promise<string | undefined>,
 ): Promise<string | undefined> {
   for (const segment of needed()) {
-    const damage = segment && (await check(segment));
+    const damage = segment === undefined ? undefined : await check(segment);
     if (damage !== undefined && needed().includes(segment)) return damage;
   }
   return undefined;

@@ -1,4 +1,5 @@
 /** Reads and verifies the log without changing a file. It accepts only files that look like the result of a crash. */
+import { crc32 } from 'node:zlib';
 import type { Entry, HardState, LogIndex } from '../../raft/types.ts';
 import { decodeStored } from '../codec/codec.ts';
 import { refuse } from '../storage-errors.ts';
@@ -28,8 +29,6 @@ export interface LogFiles {
   readonly active: UsedSegment;
   /** The segment after the active one, if it exists and no write has touched it. */
   readonly spare: SegmentHeader | undefined;
-  /** The offset after the last record. */
-  readonly end: number;
   /** The last record and zeros up to the end of the active segment. `SegmentLog.open` writes these bytes again. */
   readonly tail: { readonly at: number; readonly bytes: Buffer };
 }
@@ -37,12 +36,21 @@ export interface LogFiles {
 export interface UsedSegment extends SegmentHeader {
   /** The highest index of an entry in the segment, or 0 if it has none. */
   readonly highestIndex: LogIndex;
+  /** The offset after the last record. */
+  readonly end: number;
+  /** The CRC of the file up to `end`. */
+  readonly crc: number;
 }
 
 interface ReadSegment extends ScannedSegment {
   readonly path: string;
   readonly content: Buffer;
   readonly records: readonly LogRecord[];
+}
+
+/** Returns whether another process has appended to the log since `readLog` returned `stored`. */
+export async function hasGrown(folder: LogFolder, { files }: StoredLog): Promise<boolean> {
+  return files.hasMark && (decodeLogMark(await folder.read(MARK_NAME))?.sequence ?? 0) > files.sequence;
 }
 
 export async function holdsLog(folder: LogFolder): Promise<boolean> {
@@ -75,7 +83,6 @@ export async function readLog(folder: LogFolder): Promise<StoredLog> {
       full: full.map(usedSegment),
       active: usedSegment(active),
       spare: spare?.isTorn === false ? usedSegment(spare) : undefined,
-      end,
       tail,
     },
   };
@@ -148,7 +155,7 @@ function replay(records: readonly LogRecord[], startIndex: LogIndex, lastIndex: 
   return entries;
 }
 
-function usedSegment({ logId, number, bytes, records }: ReadSegment): UsedSegment {
+function usedSegment({ logId, number, bytes, records, content, end }: ReadSegment): UsedSegment {
   const highestIndex = records.reduce((most, { entries }) => Math.max(most, entries.at(-1)?.index ?? 0), 0);
-  return { logId, number, bytes, highestIndex };
+  return { logId, number, bytes, highestIndex, end, crc: crc32(content.subarray(0, end)) };
 }

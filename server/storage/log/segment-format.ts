@@ -55,6 +55,11 @@ export function emptySegment(header: SegmentHeader): Buffer {
   return content;
 }
 
+/** Returns the CRC of the part of a segment that precedes its frames. */
+export function crcOfHeader(header: SegmentHeader): number {
+  return crc32(encodeHeader(header));
+}
+
 /** Returns the value with which the checksums of a segment's frames begin. */
 export function saltOf(header: SegmentHeader): number {
   return encodeHeader(header).readInt32BE(SEGMENT_HEADER_BYTES - 4);

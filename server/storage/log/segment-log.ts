@@ -2,17 +2,19 @@
  * Writes a member's log: Raft's entries and hard state, and the store's metadata. A batch is one record, and one synced
  * write into a zero-filled segment. Only one write is in flight, so a crash can tear only the last record.
  */
+import { crc32 } from 'node:zlib';
 import { assert } from '../../../common/assert.ts';
 import type { Entry, HardState, LogIndex } from '../../raft/types.ts';
 import { asEngineError, EngineError, type Pause } from '../engine/engine.ts';
 import type { CachedFile, LogFolder, SyncedFile } from './log-folder.ts';
-import { findDamagedSegment, scrubSegments } from './log-check.ts';
+import { findChangedSegment, findDamagedSegment } from './log-check.ts';
 import { encodeLogMark, MARK_BYTES, MARK_NAME } from './log-mark.ts';
 import { type LogBatch, type LogPosition, positionAfter } from './log-position.ts';
 import { type LogMetadata, type SizedRecord, sizeRecord } from './log-record.ts';
 import type { StoredLog, UsedSegment } from './read-log.ts';
 import { createSegment, type OpenSegment, publishFile, removeLeftovers, SegmentFiles } from './segment-files.ts';
 import {
+  crcOfHeader,
   emptySegment,
   saltOf,
   sealFrame,
@@ -64,8 +66,8 @@ interface ActiveSegment extends UsedSegment {
   readonly file: SyncedFile;
   readonly salt: number;
   highestIndex: LogIndex;
-  /** The offset of the next record. */
   end: number;
+  crc: number;
 }
 
 interface OpenFiles {
@@ -123,7 +125,7 @@ export class SegmentLog {
     this.#mark = opened.mark;
     this.#sizes = sizes;
     this.#full = files.full;
-    this.#active = { ...files.active, file: opened.active, salt: saltOf(files.active), end: files.end };
+    this.#active = { ...files.active, file: opened.active, salt: saltOf(files.active) };
     this.#sequence = files.sequence;
     this.#position = { metadata, hardState, lastIndex: metadata.logStart.index + entries.length };
     this.#prepareSpare();
@@ -171,11 +173,12 @@ export class SegmentLog {
     });
   }
 
-  /** Checks that the files exist with their sizes, and returns `damage`. Rejects like `LogFolder.findDamage`. */
+  /** Checks the sizes of the files and the content of the active segment, and returns `damage`. Rejects like `LogFolder.findDamage`. */
   async findDamage(): Promise<string | undefined> {
     const found =
       (await this.#folder.findDamage?.(MARK_NAME, MARK_BYTES)) ??
-      (await findDamagedSegment(this.#folder, () => [...this.#full, this.#active, this.#files.spare]));
+      (await findDamagedSegment(this.#folder, () => [...this.#full, this.#active, this.#files.spare])) ??
+      (await findChangedSegment(this.#folder, () => [this.#active]));
     this.#damage ??= found;
     if (this.#closing === undefined) this.#checkActive();
     return this.#damage;
@@ -183,7 +186,7 @@ export class SegmentLog {
 
   /** Verifies the checksums of the full segments, and sets `damage`. */
   async scrub(pause: Pause): Promise<void> {
-    const found = await scrubSegments(this.#folder, () => this.#full, pause);
+    const found = await findChangedSegment(this.#folder, () => this.#full, pause);
     this.#damage ??= found;
   }
 
@@ -262,12 +265,15 @@ export class SegmentLog {
     }
   }
 
-  #writeToActive(record: SizedRecord): Promise<void> {
+  async #writeToActive(record: SizedRecord): Promise<void> {
     const active = this.#active;
-    const written = active.file.write(sealFrame(record.encode(), active.salt, active.end), active.end);
-    active.end += record.frameBytes;
+    const frame = sealFrame(record.encode(), active.salt, active.end);
+    const written = active.file.write(frame, active.end);
+    const crc = crc32(frame, active.crc);
     this.#checkActive();
-    return written;
+    await written;
+    active.end += frame.length;
+    active.crc = crc;
   }
 
   #checkActive(): void {
@@ -278,16 +284,21 @@ export class SegmentLog {
 
   /** Writes the first record of the next segment. Without a suitable spare, it creates the file with the record in it. */
   async #startSegment(record: SizedRecord): Promise<void> {
-    const previous = this.#active;
-    const { logId, number, bytes, highestIndex } = previous;
-    const wanted = { logId, number: number + 1, bytes: bytesOfSegmentFor(record, this.#sizes) };
+    const { file: previous, salt: _, ...full } = this.#active;
+    const wanted = { logId: full.logId, number: full.number + 1, bytes: bytesOfSegmentFor(record, this.#sizes) };
     const spare = await this.#files.takeSpare(wanted.bytes);
-    const { header, file } = spare ?? (await createSegment(this.#folder, wanted, segmentWith(wanted, record)));
-    const end = SEGMENT_HEADER_BYTES + (spare === undefined ? record.frameBytes : 0);
-    this.#full = [...this.#full, { logId, number, bytes, highestIndex }];
-    this.#active = { ...header, file, salt: saltOf(header), highestIndex: 0, end };
-    await previous.file.close();
+    if (spare === undefined) {
+      const content = segmentWith(wanted, record);
+      const end = SEGMENT_HEADER_BYTES + record.frameBytes;
+      this.#activate(await createSegment(this.#folder, wanted, content), end, crc32(content.subarray(0, end)));
+    } else this.#activate(spare, SEGMENT_HEADER_BYTES, crcOfHeader(spare.header));
+    this.#full = [...this.#full, full];
+    await previous.close();
     if (spare !== undefined) await this.#writeToActive(record);
+  }
+
+  #activate({ header, file }: OpenSegment, end: number, crc: number): void {
+    this.#active = { ...header, file, salt: saltOf(header), highestIndex: 0, end, crc };
   }
 
   #removeBefore(firstSegment: number): void {

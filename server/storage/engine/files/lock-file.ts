@@ -3,7 +3,7 @@
  * keeps out members of either release. Node.js offers such locks only through SQLite: an exclusive transaction on an empty
  * file takes one, and writes nothing. SQLite also excludes other connections of this process.
  */
-import { access, constants, writeFile } from 'node:fs/promises';
+import { access, constants, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import { systemErrorCode } from '../../files.ts';
@@ -14,6 +14,7 @@ export const LOCK_FILE = 'LOCK';
 const SQLITE_BUSY = 5;
 /** On Windows, an engine of 0.11.0 locks the file by denying others to open it. */
 const SQLITE_CANTOPEN = 14;
+const SQLITE_NOTADB = 26;
 
 export interface FolderLock {
   /** Whether the lock file was deleted or replaced, so that it no longer keeps other processes out. */
@@ -36,8 +37,11 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
     return heldLock(database, new HeldPath(path));
   } catch (error: unknown) {
     database?.close();
-    if (!isHeldElsewhere(error)) throw asEngineError(error);
-    throw new EngineError('LOCKED', `${path} is locked`, { cause: error });
+    const code = error instanceof Error && 'errcode' in error ? error.errcode : undefined;
+    // Another program has written to the file, and no process holds the lock.
+    if (code === SQLITE_NOTADB) return truncate(path).then(() => lockFolder(folder));
+    const isHeld = code === SQLITE_BUSY || (code === SQLITE_CANTOPEN && process.platform === 'win32');
+    throw isHeld ? new EngineError('LOCKED', `${path} is locked`, { cause: error }) : asEngineError(error);
   }
 }
 
@@ -54,9 +58,4 @@ function heldLock(database: DatabaseSync, file: HeldPath): FolderLock {
       database.close();
     },
   };
-}
-
-function isHeldElsewhere(error: unknown): boolean {
-  const code = error instanceof Error && 'errcode' in error ? error.errcode : undefined;
-  return code === SQLITE_BUSY || (code === SQLITE_CANTOPEN && process.platform === 'win32');
 }

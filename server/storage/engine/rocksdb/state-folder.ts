@@ -56,6 +56,8 @@ export class StateFolder implements EngineFiles {
     this.#lock = await lockFolder(this.#path);
     const [found, another] = await databasesIn(this.#path);
     if (another !== undefined) throw corruptionError(`${found} and ${another} are two copies of the state`);
+    // If the lock file was deleted, RocksDB's own may still show a running member, which `claim` would end.
+    if (found !== undefined && existsSync(join(found, LOCK_FILE))) (await lockFolder(found)).release();
     return found;
   }
 
