@@ -346,15 +346,13 @@ it('a member that crashed while joining tries to join again, and does not bootst
     'initial-cluster-state': 'existing',
   });
   const file = new MemoryIdentityFile();
-  const joined = {
-    clusterId: CLUSTER,
+  const joined = {    clusterId: CLUSTER,
     memberId: 7n,
-    engine: 'memory',
     bootstrapDisks: new Map(),
     isAlone: false,
   } as const;
   await writeIdentity(file, { ...joined, phase: 'creating' });
-  const starting = bootstrapOrJoin(config, 'memory', file, {
+  const starting = bootstrapOrJoin(config, file, {
     peerPort: new StartupPeerPort(),
     discardData: () => Promise.resolve(),
     certificates: undefined,

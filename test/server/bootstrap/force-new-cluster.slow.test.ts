@@ -10,11 +10,10 @@ import { StateRebuild } from '../../../server/state/state-rebuild.ts';
 import { numberAt, smallRevisionOf } from '../../../server/storage/data-dir/bootstrap-disks.ts';
 import { MemoryIdentityFile, readIdentity } from '../../../server/storage/data-dir/identity.ts';
 import { EngineError } from '../../../server/storage/engine/engine.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
 import { clusterTime } from '../state/commands.ts';
 import { acquire } from '../state/grant-commands.ts';
-import { hard, MEMBER, openStore, SYNC } from '../storage/member-kit.ts';
+import { CrashDisk } from '../storage/crash-disk.ts';
+import { hard, MEMBER, openStore } from '../storage/member-kit.ts';
 
 const NOW_MS = Date.UTC(2027, 0);
 const encoded = (command: Command) => encodeCommand({ member: MEMBER, boot: 1, seq: 0 }, command);
@@ -33,10 +32,10 @@ const UNAPPLIED: readonly Entry[] = [
 /** Creates a member with an unapplied log. The returned function cuts its power, and loads it again. */
 async function createMember(entries = UNAPPLIED) {
   const identityFile = new MemoryIdentityFile();
-  let disk = new MemoryDisk();
-  const restart = async (keepUnsynced = 0) => {
-    disk = disk.crash({ keepUnsynced });
-    const store = await openStore(new MemoryEngine(disk), { identityFile, name: 'me' });
+  let disk = new CrashDisk();
+  const restart = async (keepUnflushed = 0) => {
+    disk = disk.crash({ keepUnflushed });
+    const store = await openStore(disk.mount(), { identityFile, name: 'me' });
     const loaded = await store.load();
     const machine = await rebuildState(store);
     const identity = await readIdentity(identityFile);
@@ -45,7 +44,7 @@ async function createMember(entries = UNAPPLIED) {
     const force = (nowMs = NOW_MS) => forceNewCluster({ ...deps, nowMs, findLivePeer: async () => undefined });
     return { disk, store, loaded, machine, force };
   };
-  await (await restart()).store.save({ hardState: hard(1, 1), entries }, SYNC);
+  await (await restart()).store.save({ hardState: hard(1, 1), entries });
   return restart;
 }
 
@@ -95,10 +94,10 @@ describe('--force-new-cluster', () => {
     expect(forcedState(machine, [], nowMs).revision).toBe(expected);
   });
 
-  it.each([0, 1])('raises the tokens once if the flag stays on after a crash that keeps %i writes', async (kept) => {
+  it.each([['flush', 0], ['flush', Infinity], ['append', 0], ['appended', 0]] as const)('raises the tokens once if the flag stays on after a crash at the step %s that keeps %d batches', async (step, kept) => {
     const restart = await createMember();
     const first = await restart();
-    first.disk.failNextSync(new EngineError('IO', 'power cut'));
+    first.disk.failNext(step, new EngineError('IO', 'power cut'));
     await expect(first.force()).rejects.toThrow('power cut');
     await (await restart(kept)).force();
     await (await restart()).force();

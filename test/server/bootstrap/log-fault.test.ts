@@ -11,7 +11,7 @@ import { LostEntriesError, OtherHistoryError } from '../../../server/raft/log.ts
 import { MemoryIdentityFile, readIdentity } from '../../../server/storage/data-dir/identity.ts';
 import { startFailure } from '../../../server/wiring/exit-mapping.ts';
 
-const IDENTITY = JSON.stringify({ formatVersion: 1, clusterId: 'a', memberId: '1', engine: 'memory', phase: 'ready' });
+const IDENTITY = JSON.stringify({ formatVersion: 6, clusterId: 'a', memberId: '1', phase: 'ready' });
 
 it.each([
   [new OtherHistoryError('two leaders in one term', {}), expect.objectContaining({ reason: 'clusterConflict' })],

@@ -32,6 +32,6 @@ describe('an empty member that learns of a peer just after its search for data',
       return found;
     });
     const identityFile = new MemoryIdentityFile();
-    expect(await agreeOnBootstrap({ ...deps, config, engine: 'rocksdb', identityFile, later })).toMatchObject({ kind });
+    expect(await agreeOnBootstrap({ ...deps, config, identityFile, later })).toMatchObject({ kind });
   });
 });

@@ -14,8 +14,6 @@ import { silentLogger } from '../../../server/lib/logger.ts';
 import { fetchDescription } from '../../../server/rpc/peer/describe.ts';
 import { startServer } from '../../../server/server.ts';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
 import { openMemberStore } from '../../../server/storage/open-member-store.ts';
 import { freePort } from '../../harness/ports.ts';
 import {
@@ -26,6 +24,7 @@ import {
   memberRemove,
   untilVoting,
 } from '../../integration/members-client.ts';
+import { CrashDisk } from '../storage/crash-disk.ts';
 import { backUp, runRestore } from '../../integration/restoring.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'quorate-restore-every-'));
@@ -226,9 +225,9 @@ it('a restored member whose join is interrupted by a power loss does not bootstr
   const joining = (await readFile(path, 'utf8')).replace('"ready"', '"joining"');
   await writeFile(path, joining);
   expect(await reasonToWait('a', 'crash')).toContain('the member that founded the cluster is not running');
-  const identityFile = new MemoryIdentityFile(joining.replace(/"engine": ".*"/, '"engine": "memory"'));
+  const identityFile = new MemoryIdentityFile(joining);
   const opening = openMemberStore({
-    engine: new MemoryEngine(new MemoryDisk({ beforeWrite: () => Promise.reject(new Error('power loss')) })),
+    ...new CrashDisk(() => Promise.reject(new Error('power loss'))).mount(),
     identityFile,
     identity: { clusterId: 1n, memberId: 2n },
     bootstrap: { conf: { voters: [], learners: [] }, members: [] },

@@ -1,16 +1,15 @@
 /** A leader that cannot read its state from a damaged data directory. */
 import { expect, it, vi } from 'vitest';
-import { EngineError } from '../../../server/storage/engine/engine.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { type Engine, EngineError } from '../../../server/storage/engine/engine.ts';
 import { NodeCluster } from './node-cluster.ts';
 import { put } from './requests.ts';
 
 it('a damaged leader that cannot read a snapshot keeps serving, and pauses before the next attempt', async () => {
-  const engines = new Map<bigint, MemoryEngine>();
+  const engines = new Map<bigint, Engine>();
   const cluster = new NodeCluster(3, {
     snapshotCount: 5,
     snapshotCatchUpEntries: 1,
-    engineOn: (disk, id) => engines.set(id, new MemoryEngine(disk)).get(id) ?? expect.unreachable(),
+    wrapDisk: (disk, id) => (engines.set(id, disk.engine), disk),
   });
   await cluster.startAll();
   const leader = await cluster.untilLeader();
@@ -18,7 +17,7 @@ it('a damaged leader that cannot read a snapshot keeps serving, and pauses befor
   cluster.isolate(follower.id);
   for (let count = 0; count < 30; count += 1) await cluster.run(leader.kv.put(put('k', 'v')));
   await cluster.clock.advance(3_000);
-  leader.node.trimTail();
+  await cluster.run(leader.node.trimTail());
   await cluster.clock.advance(500);
 
   cluster.damaged.add(leader.node.id);

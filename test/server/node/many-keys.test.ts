@@ -18,9 +18,9 @@ it('compaction deletes old revisions in small batches, so that it does not block
   const { header } = await cluster.run(member.put(put('last', 'v')));
   const removals: number[] = [];
   const save = store.save.bind(store);
-  store.save = (batch, options) => {
+  store.save = (batch) => {
     removals.push(batch.maintenance?.length ?? 0);
-    return save(batch, options);
+    return save(batch);
   };
   await cluster.run(member.compact(compact(header.revision), true));
   expect(removals.reduce((sum, more) => sum + more)).toBe(2 * KEYS);

@@ -12,18 +12,18 @@ import { KvMember } from '../../../server/member/kv-member.ts';
 import { Tokens } from '../../../server/member/auth/tokens.ts';
 import { type Features, FEATURES, type NodeOptions } from '../../../server/node/options.ts';
 import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../../server/node/ports.ts';
-import type { Fatal } from '../../../server/node/fatal.ts';
+import { diskFailure, type Fatal } from '../../../server/node/fatal.ts';
 import { RaftNode } from '../../../server/node/raft-node.ts';
 import { rebuildState } from '../../../server/node/apply/rebuild.ts';
+import { replayCommitted } from '../../../server/node/apply/replay.ts';
 import { createMemberServices, type MemberServices } from '../../../server/member/member-services.ts';
-import type { Engine } from '../../../server/storage/engine/engine.ts';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
-import { MemoryDisk, type MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
 import type { LoadedMember, MemberStore } from '../../../server/storage/member-store.ts';
 import { openMemberStore } from '../../../server/storage/open-member-store.ts';
+import type { StoreDisk } from '../../../server/storage/store-disk.ts';
 import { type ClockProcess, VirtualClock } from './virtual-clock.ts';
 import { plainDiagnosis } from '../../../testing/virtual/plain-diagnosis.ts';
+import { CrashDisk, type DiskStep, engineFiles } from '../storage/crash-disk.ts';
 import { plainSecrets } from '../../../testing/virtual/plain-secrets.ts';
 
 export const TEST_OPTIONS: NodeOptions = {
@@ -41,15 +41,19 @@ export interface RunningMember extends MemberServices {
   readonly diagnosis: NodeDiagnosis;
   readonly stats: Stats;
   readonly store: MemberStore;
-  /** What the member loaded from its disk at startup. */
+  /** What the member loaded from its disk at startup, with the applied point after the replay. */
   readonly loaded: LoadedMember;
+  /** The number of committed entries that the stored state lacked at startup. */
+  readonly replayed: number;
   /** The member's own view of the virtual clock, which can be paused. */
   readonly process: ClockProcess;
 }
 
 /** Hooks on one member's disk that tests can replace. They persist across restarts. */
 export interface DiskProbe {
+  /** Awaited before a write of the log, which is synced, and before a batch of the state, which is not. */
   beforeWrite: (sync: boolean) => Promise<void> | void;
+  /** Awaited before a write of the log, and before a flush of the state. */
   beforeSync: () => Promise<void> | void;
 }
 
@@ -57,10 +61,8 @@ export interface ClusterOptions extends Partial<NodeOptions> {
   /** Lets several clusters share one clock. */
   readonly clock?: VirtualClock;
   readonly clusterId?: bigint;
-  /** Creates the storage engine on a member's disk. Default: MemoryEngine. */
-  readonly engineOn?: (disk: MemoryDisk, id: bigint) => Engine;
-  /** Creates a member's disk. Default: a MemoryDisk without faults. */
-  readonly diskOf?: (hooks: MemoryDiskHooks) => MemoryDisk;
+  /** Wraps or replaces the engine and the log's folder at each start of a member. */
+  readonly wrapDisk?: (mounted: StoreDisk, id: bigint) => StoreDisk;
   readonly seed?: number;
 }
 
@@ -89,6 +91,11 @@ const CLUSTER_ID = 77n;
 const LATENCY_MS = 1;
 const noop = (): void => undefined;
 
+async function runProbe(probe: DiskProbe, step: DiskStep): Promise<void> {
+  if (step === 'append' || step === 'write') await probe.beforeWrite(step === 'append');
+  if (step === 'append' || step === 'flush') await probe.beforeSync();
+}
+
 export class NodeCluster {
   readonly clock: VirtualClock;
   readonly ids: readonly bigint[];
@@ -113,11 +120,10 @@ export class NodeCluster {
   /** The members whose data directory counts as damaged. */
   readonly damaged = new Set<bigint>();
   readonly #nodeOptions: NodeOptions;
-  readonly #engineOn: (disk: MemoryDisk, id: bigint) => Engine;
-  readonly #diskOf: (hooks: MemoryDiskHooks) => MemoryDisk;
+  readonly #wrapDisk: (mounted: StoreDisk, id: bigint) => StoreDisk;
   readonly #seed: number;
   readonly #clusterId: bigint;
-  readonly #disks = new Map<bigint, MemoryDisk>();
+  readonly #disks = new Map<bigint, CrashDisk>();
   readonly #probes = new Map<bigint, DiskProbe>();
   readonly #identities = new Map<bigint, MemoryIdentityFile>();
   readonly #running = new Map<bigint, RunningMember>();
@@ -127,13 +133,12 @@ export class NodeCluster {
   readonly #cut = new Set<string>();
   readonly #transfers = new Set<Transfer>();
 
-  constructor(size: number, { engineOn, diskOf, seed = 1, clock, clusterId, ...options }: ClusterOptions = {}) {
+  constructor(size: number, { wrapDisk, seed = 1, clock, clusterId, ...options }: ClusterOptions = {}) {
     this.clock = clock ?? new VirtualClock();
     this.#clusterId = clusterId ?? CLUSTER_ID;
     this.ids = Array.from({ length: size }, (_, place) => BigInt(place + 1));
     this.#nodeOptions = { ...TEST_OPTIONS, ...options };
-    this.#engineOn = engineOn ?? ((disk) => new MemoryEngine(disk));
-    this.#diskOf = diskOf ?? ((hooks) => new MemoryDisk(hooks));
+    this.#wrapDisk = wrapDisk ?? ((mounted) => mounted);
     this.#seed = seed;
   }
 
@@ -144,7 +149,7 @@ export class NodeCluster {
     const features = this.releaseOf(id);
     const identityFile = this.identityFile(id);
     const store = await openMemberStore({
-      engine: this.#engineOn(this.disk(id), id),
+      ...this.#wrapDisk(this.disk(id).mount(engineFiles(() => this.damaged.has(id))), id),
       identityFile,
       identity: { clusterId, memberId: id },
       bootstrap: {
@@ -152,10 +157,12 @@ export class NodeCluster {
         members: this.ids.map((member) => ({ id: member, name: `m${member}`, peerUrls: [], clientUrls: [] })),
       },
       knownLevel: features.known,
-      findDamage: () =>
-        Promise.resolve(this.damaged.has(id) ? { description: 'a table', affectsReads: true } : undefined),
+      onFailure: (error) => void this.fatals.push({ id, ...diskFailure(error) }),
     });
-    const loaded = await store.load();
+    const stored = await store.load();
+    const machine = await rebuildState(store);
+    const loaded = await replayCommitted(stored, { store, machine, knownLevel: features.known });
+    const replayed = loaded.applied.index - stored.applied.index;
     const stats = new Stats(process);
     const transport = new TransportTap(this.#transport(id, process, features.known, stats));
     const heap = this.heapOf(id);
@@ -163,7 +170,7 @@ export class NodeCluster {
       heap,
       store,
       loaded,
-      machine: await rebuildState(store),
+      machine,
       rebuild: async () => {
         await this.onRebuild(id);
         return rebuildState(store);
@@ -201,7 +208,7 @@ export class NodeCluster {
       problemOf: (peer) => this.problemOf(id, peer),
       diskCallMs: () => this.diskCallMsOf(id),
     });
-    const member = { node, kv, leases, sessions, grants, auth, diagnosis, stats, store, loaded, process };
+    const member = { node, kv, leases, sessions, grants, auth, diagnosis, stats, store, loaded, replayed, process };
     this.#running.set(id, member);
     void node.fatal.then((fatal) => this.fatals.push({ id, ...fatal }));
     await node.start();
@@ -212,13 +219,13 @@ export class NodeCluster {
     for (const id of this.ids) if (!this.#running.has(id)) await this.start(id);
   }
 
-  /** Simulates a power failure of one member. Unsynced batches are lost, except the first `keepUnsynced`. */
-  crash(id: bigint, keepUnsynced = 0): void {
+  /** Simulates a crash of one member. The state's unflushed batches are lost, except the first `keepUnflushed`. */
+  crash(id: bigint, keepUnflushed = 0): void {
     this.#running.get(id)?.process.end();
     this.#running.delete(id);
     this.#receivers.delete(id);
     this.#breakTransfers(({ from, to }) => from === id || to === id);
-    this.#disks.set(id, this.disk(id).crash({ keepUnsynced }));
+    this.#disks.set(id, this.disk(id).crash({ keepUnflushed }));
   }
 
   /** Stops a member gracefully and waits until it has stopped. */
@@ -244,14 +251,11 @@ export class NodeCluster {
     this.#running.get(id)?.process.resume();
   }
 
-  disk(id: bigint): MemoryDisk {
+  disk(id: bigint): CrashDisk {
     const known = this.#disks.get(id);
     if (known !== undefined) return known;
     const probe = this.probe(id);
-    const disk = this.#diskOf({
-      beforeWrite: (_batches, sync) => probe.beforeWrite(sync),
-      beforeSync: () => probe.beforeSync(),
-    });
+    const disk = new CrashDisk((step) => runProbe(probe, step));
     this.#disks.set(id, disk);
     return disk;
   }
@@ -264,8 +268,8 @@ export class NodeCluster {
 
   /** Copies a member's disk, and returns a function that restores the copy while the member is down. */
   copyDisk(id: bigint): () => void {
-    const content = this.disk(id).table.clone();
-    return () => void this.#disks.set(id, new MemoryDisk({}, content));
+    const content = this.disk(id).copy();
+    return () => void this.#disks.set(id, content.copy());
   }
 
   probe(id: bigint): DiskProbe {

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Engine } from '../../../server/storage/engine/engine.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import type { EngineOp } from '../../../server/storage/engine/engine.ts';
+import type { StoreDisk } from '../../../server/storage/store-disk.ts';
 import {
   singleMemberScript,
   type CutPoint,
@@ -56,57 +55,45 @@ describe('a power failure', () => {
   });
 });
 
-/** A disk that, after some point, acknowledges syncs without performing them. */
-class LyingDisk extends MemoryDisk {
-  #syncs = 0;
-  override write(...[batches, sync]: Parameters<MemoryDisk['write']>): Promise<void> {
-    if (sync) this.#syncs += 1;
-    return super.write(batches, sync && this.#syncs < 15);
-  }
+/** Imitates a log that acknowledges its records without writing them, from the 15th on. */
+function withLyingLog(disk: StoreDisk): StoreDisk {
+  const { logFolder } = disk;
+  let records = 0;
+  const openSynced: typeof logFolder.openSynced = async (name) => {
+    const file = await logFolder.openSynced(name);
+    return { ...file, write: (bytes, at) => file.write((records += 1) < 15 ? bytes : Buffer.alloc(0), at) };
+  };
+  // The sync mark would reveal the loss at the next start.
+  const list = async () => (await logFolder.list()).filter((name) => name !== 'synced');
+  return { ...disk, logFolder: { ...logFolder, openSynced, list } };
 }
 
-/** An engine that never syncs, to imitate a store that forgets to request it. */
-class SyncSkippingEngine extends MemoryEngine {
-  override write(...[ops]: Parameters<Engine['write']>): Promise<void> {
-    return super.write(ops, { sync: false });
-  }
+function withoutFlush(disk: StoreDisk): StoreDisk {
+  disk.engine.flush = async () => undefined;
+  return disk;
+}
+
+/** Imitates an engine that writes the applied point before the state it describes, as etcd 3.5.0 did. */
+function withTornBatches(disk: StoreDisk): StoreDisk {
+  const write = disk.engine.write.bind(disk.engine);
+  const isApplied = ({ key }: EngineOp): boolean => key[0] === 0x73 && key[5] === 1;
+  disk.engine.write = async (ops) => {
+    await write(ops.filter(isApplied));
+    await write(ops.filter((op) => !isApplied(op)));
+  };
+  return disk;
 }
 
 describe('the test harness that simulates power failures', () => {
-  it('detects data loss when the disk ignores fsync', async () => {
-    const lying: PowerCutOptions = { ...singleMember, diskOf: (hooks) => new LyingDisk(hooks) };
-    const whole = await powerCutRun(lying);
+  it.each([
+    { fault: 'a log that ignores writes', wrapDisk: withLyingLog, problem: 'lost' },
+    { fault: 'an engine that never flushes', wrapDisk: withoutFlush, problem: 'the run broke' },
+    { fault: 'an engine whose batches are not atomic', wrapDisk: withTornBatches, problem: 'is missing' },
+  ])('detects $fault', async ({ wrapDisk, problem }) => {
+    const faulty: PowerCutOptions = { ...singleMember, wrapDisk };
+    const whole = await powerCutRun(faulty);
     expect(whole.problems).toEqual([]);
-    const points = cutPoints(whole, 'one').filter(({ keep }) => keep === 0);
-    const problems = await problemsAt(lying, points);
-    expect(problems.filter((problem) => problem.includes('lost')).length).toBeGreaterThan(5);
-  });
-
-  it('detects data loss when the engine never calls fsync', async () => {
-    const skipping: PowerCutOptions = { ...singleMember, engineOn: (disk) => new SyncSkippingEngine(disk) };
-    const whole = await powerCutRun(skipping);
-    expect(whole.problems).toEqual([]);
-    const problems = await problemsAt(skipping, cutPoints(whole, 'one'));
-    expect(problems.filter((problem) => problem.includes('lost')).length).toBeGreaterThan(3);
-  });
-
-  it('detects an engine whose batches are not atomic', async () => {
-    const tearing: PowerCutOptions = { ...singleMember, engineOn: (disk) => new TearingEngine(disk) };
-    const whole = await powerCutRun(tearing);
-    expect(whole.problems).toEqual([]);
-    expect(await problemsAt(tearing, cutPoints(whole, 'one'), 1)).not.toEqual([]);
+    const problems = await problemsAt(faulty, cutPoints(whole, 'one').slice(20), 3);
+    expect(problems).toContainEqual(expect.stringContaining(problem));
   });
 });
-
-/** An engine that writes the applied point before the state it describes, as etcd 3.5.0 did. */
-class TearingEngine extends MemoryEngine {
-  override async write(...[ops, options]: Parameters<Engine['write']>): Promise<void> {
-    const isApplied = ({ key }: (typeof ops)[number]): boolean => key[0] === 0x73 && key[5] === 1;
-    const first = ops.filter(isApplied);
-    if (first.length > 0 && first.length < ops.length) await super.write(first, { sync: false });
-    return super.write(
-      ops.filter((op) => !isApplied(op)),
-      options,
-    );
-  }
-}

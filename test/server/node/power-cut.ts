@@ -1,15 +1,13 @@
 /**
- * Runs a scripted workload on a cluster with a power failure at a chosen point: before a batch is written or before it
- * is synced, keeping any prefix of the unsynced batches. The crashed members restart and the script continues. At the
+ * Runs a scripted workload on a cluster with a power failure at a chosen point: around a write of the log or a flush,
+ * or before a batch of the state, keeping any prefix of the unflushed batches. The crashed members restart and the script continues. At the
  * end, every member must hold each acknowledged write exactly once and in order.
  */
 import { QuorateError } from '../../../server/lib/quorate-error.ts';
 import type { KvMember } from '../../../server/member/kv-member.ts';
 import type { Command } from '../../../server/state/model/command.ts';
 import { StateMachine } from '../../../server/state/state-machine.ts';
-import type { Engine } from '../../../server/storage/engine/engine.ts';
-import type { MemoryDisk, MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.ts';
-import { NodeCluster, type RunningMember } from './node-cluster.ts';
+import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.ts';
 import { compact, del, get, getAll, put, txn } from './requests.ts';
 
 export type Step =
@@ -22,7 +20,7 @@ export type Step =
 export interface CutPoint {
   /** The number of the disk operation at which power fails, counting the writes and syncs of all members. */
   readonly moment: number;
-  /** How many of the unsynced batches survive. */
+  /** How many of the unflushed batches survive. */
   readonly keep: number;
   /** Whether only the member that performs the disk operation loses power, or all members. */
   readonly scope: 'one' | 'all';
@@ -31,19 +29,17 @@ export interface CutPoint {
 export interface RunResult {
   /** The violations found. Empty if the run was correct. */
   readonly problems: readonly string[];
-  /** For each disk operation, the number of unsynced batches that a power failure there could lose. */
-  readonly unsynced: readonly number[];
+  /** For each disk operation, the number of unflushed batches that a power failure there could lose. */
+  readonly unflushed: readonly number[];
   readonly trims: number;
   readonly installed: number;
   readonly acknowledged: number;
   readonly hash: string;
 }
 
-export interface PowerCutOptions {
+export interface PowerCutOptions extends Pick<ClusterOptions, 'wrapDisk'> {
   readonly members: number;
   readonly script: readonly Step[];
-  readonly diskOf?: (hooks: MemoryDiskHooks) => MemoryDisk;
-  readonly engineOn?: (disk: MemoryDisk) => Engine;
 }
 
 const burst = (...commands: readonly Command[]): Step => ({ kind: 'requests', commands });
@@ -105,8 +101,8 @@ export async function powerCutRun(options: PowerCutOptions, cut?: CutPoint): Pro
 }
 
 /** Returns every point at which power can fail in a run, with every possible number of surviving batches. */
-export function cutPoints({ unsynced }: RunResult, scope: CutPoint['scope']): readonly CutPoint[] {
-  return unsynced.flatMap((batches, moment) =>
+export function cutPoints({ unflushed }: RunResult, scope: CutPoint['scope']): readonly CutPoint[] {
+  return unflushed.flatMap((batches, moment) =>
     Array.from({ length: batches + 1 }, (_, keep) => ({ moment, keep, scope })),
   );
 }
@@ -116,7 +112,7 @@ class PowerCutRun {
   readonly #cut: CutPoint | undefined;
   readonly #cluster: NodeCluster;
   readonly #requests: Request[] = [];
-  readonly #unsynced: number[] = [];
+  readonly #unflushed: number[] = [];
   readonly #problems: string[] = [];
   #installed = 0;
   #trims = 0;
@@ -129,11 +125,7 @@ class PowerCutRun {
     this.#cluster.onRebuild = () => {
       this.#installed += 1;
     };
-    for (const id of this.#cluster.ids) {
-      const probe = this.#cluster.probe(id);
-      probe.beforeWrite = () => this.#moment(id);
-      probe.beforeSync = () => this.#moment(id);
-    }
+    for (const id of this.#cluster.ids) this.#cluster.disk(id).onStep = () => this.#moment(id);
   }
 
   async run(): Promise<RunResult> {
@@ -158,7 +150,7 @@ class PowerCutRun {
   #result(hash: string): RunResult {
     return {
       problems: this.#problems,
-      unsynced: this.#unsynced,
+      unflushed: this.#unflushed,
       trims: this.#trims,
       installed: this.#installed,
       acknowledged: this.#requests.filter(({ outcome }) => outcome === 'acknowledged').length,
@@ -168,13 +160,13 @@ class PowerCutRun {
 
   #moment(id: bigint): Promise<void> | void {
     if (this.#isOver) return;
-    const moment = this.#unsynced.length;
-    this.#unsynced.push(this.#cluster.disk(id).unsyncedBatches);
+    const moment = this.#unflushed.length;
+    this.#unflushed.push(this.#cluster.disk(id).unflushedBatches);
     if (this.#cut?.moment !== moment) return;
     const { keep, scope } = this.#cut;
     for (const member of this.#cluster.ids) {
       if (member === id) this.#cluster.crash(member, keep);
-      // The other members alternate between losing all of their unsynced batches and none.
+      // The other members alternate between losing all of their unflushed batches and none.
       else if (scope === 'all') this.#cluster.crash(member, moment % 2 === 0 ? 0 : Infinity);
     }
     return new Promise<never>(() => undefined);
@@ -241,9 +233,9 @@ class PowerCutRun {
         await this.#checkStart(member);
         return true;
       });
-      const before = this.#unsynced.length;
+      const before = this.#unflushed.length;
       const isCutHere = (): boolean =>
-        this.#cut !== undefined && before <= this.#cut.moment && this.#unsynced.length > this.#cut.moment;
+        this.#cut !== undefined && before <= this.#cut.moment && this.#unflushed.length > this.#cut.moment;
       let isOver = false;
       started.then(
         () => {

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { USUAL_BUDGET } from '../../../server/lib/memory-budget.ts';
 import { LIMITS } from '../../../server/node/limits.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
+import type { StoreDisk } from '../../../server/storage/store-disk.ts';
 import { codeOf } from '../../harness/error-codes.ts';
 import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.ts';
 import { compact, del, get, getAll, put, txn } from './requests.ts';
@@ -66,9 +66,12 @@ describe('a leader whose disk takes longer than an election timeout', () => {
   it('stays leader if the cause is a large write that is equally slow on the followers', async () => {
     const keys = 20_000;
     let isSlow = false;
-    const diskOf = (): MemoryDisk =>
-      new MemoryDisk({ beforeWrite: (batches) => (isSlow && batches.flat().length >= keys ? slowWrite() : undefined) });
-    const { leader } = await three({ diskOf });
+    const wrapDisk = (disk: StoreDisk): StoreDisk => {
+      const write = disk.engine.write.bind(disk.engine);
+      disk.engine.write = (ops) => (isSlow && ops.length >= keys ? slowWrite().then(() => write(ops)) : write(ops));
+      return disk;
+    };
+    const { leader } = await three({ wrapDisk });
     for (let first = 0; first < keys; first += 1000) {
       const success = Array.from({ length: 1000 }, (_, place) => put(`k${first + place}`, 'v'));
       await cluster.run(leader.kv.txn(txn({ success })));

@@ -26,13 +26,12 @@ import { createMemberServices } from '../../../server/member/member-services.ts'
 import { rebuildState } from '../../../server/node/apply/rebuild.ts';
 import { type ClientServer, type ClientServerOptions, startClientServer } from '../../../server/rpc/client-server.ts';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
 import { openMemberStore } from '../../../server/storage/open-member-store.ts';
 import { TEST_OPTIONS } from '../node/node-cluster.ts';
 import { plainDiagnosis } from '../../../testing/virtual/plain-diagnosis.ts';
 import { plainSecrets } from '../../../testing/virtual/plain-secrets.ts';
 import { openAuth } from './open-auth.ts';
+import { CrashDisk } from '../storage/crash-disk.ts';
 import { grpcServer } from './server-under-test.ts';
 
 export interface HttpRequest {
@@ -199,7 +198,7 @@ async function startMember({
 async function createNode(voters: number, isLearner: boolean) {
   const ids = Array.from({ length: voters }, (_, at) => BigInt(at + 1));
   const store = await openMemberStore({
-    engine: new MemoryEngine(new MemoryDisk()),
+    ...new CrashDisk().mount(),
     identityFile: new MemoryIdentityFile(),
     identity: { clusterId: 0xc1n, memberId: 1n },
     bootstrap: {

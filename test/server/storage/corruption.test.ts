@@ -1,4 +1,4 @@
-/** Tests that startup reports corrupt or missing records, and never mistakes corruption for the end of the log. */
+/** Tests that startup reports a corrupt state, or one that does not match the log. log/ tests corrupt segments. */
 import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { byteStringFrom } from '../../../server/lib/bytes.ts';
@@ -7,24 +7,22 @@ import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts
 import {
   appliedSubkey,
   compactedSubkey,
-  logKey,
-  metaKey,
   replySubkey,
   revisionSubkey,
   sessionClockSubkey,
   sessionSubkey,
   stateKey,
 } from '../../../server/storage/codec/keys.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
-import { entryOp, hardStateOp, metaPut, stateOp, statePut } from '../../../server/storage/codec/record-ops.ts';
+import { stateOp, statePut } from '../../../server/storage/codec/record-ops.ts';
+import { readLog } from '../../../server/storage/log/read-log.ts';
+import { startLog } from '../../../server/storage/store-disk.ts';
 import { StorageCorruptionError } from '../../../server/storage/storage-errors.ts';
 import { encodeApplied } from '../../../server/storage/codec/codec.ts';
+import { CrashDisk } from './crash-disk.ts';
 import {
   applied,
   dumpMember,
   entries,
-  entry,
   failureOf,
   hard,
   meta,
@@ -33,37 +31,33 @@ import {
   session,
   sessionReply,
   stateUpTo,
-  SYNC,
   type MemberDump,
 } from './member-kit.ts';
 
-let disk: MemoryDisk;
+let disk: CrashDisk;
 let identityFile: MemoryIdentityFile;
-let whole: MemberDump;
 
 beforeEach(async () => {
-  disk = new MemoryDisk();
+  disk = new CrashDisk();
   identityFile = new MemoryIdentityFile();
-  const store = await openStore(new MemoryEngine(disk), { identityFile });
+  const store = await openStore(disk.mount(), { identityFile });
   await store.load();
-  await store.save({ hardState: hard(2, 6), entries: [...entries(1, 4, 1), ...entries(5, 9, 2)] }, SYNC);
-  await store.save({ state: stateUpTo(0, 6, 2) }, SYNC);
+  await store.save({ hardState: hard(2, 6), entries: [...entries(1, 4, 1), ...entries(5, 9, 2)] });
+  await store.save({ state: stateUpTo(0, 6, 2) });
   const compacted = { kind: 'compacted', revision: 3 } as const;
-  await store.save({ maintenance: [compacted, session(1), sessionReply(1, 1)], trimTo: meta(3, 1) }, SYNC);
+  await store.save({ maintenance: [compacted, session(1), sessionReply(1, 1)], trimTo: meta(3, 1) });
   await store.close();
-  whole = await find(disk);
 });
 
-async function find(on: MemoryDisk): Promise<MemberDump> {
-  const copy = new MemoryDisk({}, on.table.clone());
-  const store = await openStore(new MemoryEngine(copy), { identityFile });
+async function find(on: CrashDisk): Promise<MemberDump> {
+  const store = await openStore(on.copy().mount(), { identityFile });
   return dumpMember(await store.load(), store);
 }
 
 /** Applies the corrupting operations, and returns the error of the next startup. */
 async function startupErrorAfter(...ops: readonly EngineOp[]): Promise<StorageCorruptionError> {
-  const copy = new MemoryDisk({}, disk.table.clone());
-  copy.table.apply(ops);
+  const copy = disk.copy();
+  copy.tamper(ops);
   const failure = await failureOf(find(copy));
   if (failure instanceof StorageCorruptionError) return failure;
   throw failure;
@@ -73,50 +67,36 @@ function remove(key: Buffer): EngineOp {
   return { type: 'del', key };
 }
 
-describe('Raft log verification at startup', () => {
-  test.each([4, 5, 7, 8])('reports the missing entry %i by its index', async (index) => {
-    const failure = await startupErrorAfter(remove(logKey(1, index)));
-    expect(failure.index).toBe(index);
-    expect(failure.message).toContain(`log entry ${index} is missing`);
+describe('the comparison of the state with the log at startup', () => {
+  /** Saves more entries and their state, trims the log, and returns the disk from before. */
+  async function advance(): Promise<CrashDisk> {
+    const old = disk.copy();
+    const store = await openStore(disk.mount(), { identityFile });
+    await store.load();
+    await store.save({ hardState: hard(2, 12), entries: entries(10, 12, 2), state: stateUpTo(6, 12, 2), trimTo: meta(7, 2) });
+    await store.close();
+    return old;
+  }
+
+  test("rejects an old copy of the state that ends before the log's start", async () => {
+    const old = await advance();
+    const failure = await failureOf(find(new CrashDisk(undefined, old.table, disk.files)));
+    expect(failure).toMatchObject({ name: 'StorageCorruptionError', message: 'the state is at index 6, but the log begins after 7' });
   });
 
-  test('reports the first index of a gap of several entries', async () => {
-    const failure = await startupErrorAfter(...[5, 6, 7].map((index) => remove(logKey(1, index))));
-    expect(failure.index).toBe(5);
+  test('rejects an old copy of the log that ends before the state', async () => {
+    const old = await advance();
+    const failure = await failureOf(find(new CrashDisk(undefined, disk.table, old.files)));
+    expect(failure).toMatchObject({ name: 'StorageCorruptionError', message: 'the state is at index 12, but the log ends at 9' });
   });
 
-  test('rejects a log that ends before the commit or applied index', async () => {
-    const failure = await startupErrorAfter(...[6, 7, 8, 9].map((index) => remove(logKey(1, index))));
-    expect(failure.message).toMatch(/the log ends at 5/);
-    const committed = await startupErrorAfter(hardStateOp(hard(2, 10)));
-    expect(committed.message).toContain('entry 10 is committed, but the log ends at 9');
-    expect(committed.index).toBe(10);
-  });
-
-  test('reports the index of a corrupt entry', async () => {
-    for (const index of [4, 6, 9]) {
-      const record = Buffer.from(disk.table.get(byteStringFrom(logKey(1, index))) ?? Buffer.alloc(0));
-      record.writeUInt8(record.readUInt8(7) ^ 0x40, 7);
-      const failure = await startupErrorAfter({ type: 'put', key: logKey(1, index), value: record });
-      expect(failure.index).toBe(index);
-      expect(failure.message).toContain(`log entry ${index} is corrupt`);
-    }
-  });
-
-  test('rejects an entry stored under another index, even with a valid checksum', async () => {
-    const other = disk.table.get(byteStringFrom(logKey(1, 6))) ?? Buffer.alloc(0);
-    expect((await startupErrorAfter({ type: 'put', key: logKey(1, 7), value: other })).index).toBe(7);
-    const forged = metaPut(logKey(1, 7), Buffer.from(other.subarray(4)));
-    expect((await startupErrorAfter(forged)).message).toContain('it holds entry 6');
-  });
-
-  test('rejects a decreasing term', async () => {
-    expect((await startupErrorAfter(entryOp(1, entry(8, 1)))).message).toContain('log entry 8 has term 1');
-    expect((await startupErrorAfter(metaPut(logKey(1, 9), Buffer.from([0xff, 0xff])))).index).toBe(9);
-  });
-
-  test('rejects a log with a newer term than the hard state, because a vote may be lost', async () => {
-    expect((await startupErrorAfter(hardStateOp(hard(1, 6)))).message).toContain('the log ends in term 2');
+  test.each([
+    { hardState: hard(2, 7), message: 'entry 7 is committed, but the log ends at 6' },
+    { hardState: hard(1, 6), message: 'the log ends in term 2, but the hard state says 1' },
+  ])('rejects a hard state that contradicts the entries: $message', async ({ hardState, message }) => {
+    const { metadata } = await readLog(disk.mount().logFolder);
+    await startLog(disk.mount(), { metadata: { ...metadata, logStart: meta(6, 2) }, hardState });
+    expect(await startupErrorAfter()).toMatchObject({ message });
   });
 
   test('rejects an applied index or term that does not match the log', async () => {
@@ -138,9 +118,9 @@ describe('verification of the stored state', () => {
   });
 
   test('allows missing revisions up to the compacted revision', async () => {
-    disk.table.apply([remove(revision(2)), remove(revision(3))]);
+    disk.tamper([remove(revision(2)), remove(revision(3))]);
     expect((await find(disk)).state.revisions.map((stored) => stored.revision.main)).toEqual([4, 5, 6, 7]);
-    disk.table.apply([
+    disk.tamper([
       stateOp(1, { kind: 'compacted', revision: 7 }),
       ...[4, 5, 6, 7].map((main) => remove(revision(main))),
     ]);
@@ -196,12 +176,12 @@ describe('verification of the stored state', () => {
     );
   });
 
-  test('readRevisions rejects a corrupt record and calls onCorruption', async () => {
+  test('readRevisions rejects a corrupt record and calls onFailure', async () => {
     const found: Error[] = [];
-    const onCorruption = (corruption: Error): unknown => found.push(corruption);
-    const store = await openStore(new MemoryEngine(disk), { identityFile, onCorruption });
+    const onFailure = (corruption: Error): unknown => found.push(corruption);
+    const store = await openStore(disk.mount(), { identityFile, onFailure });
     await store.load();
-    disk.table.apply([{ type: 'put', key: revision(5), value: Buffer.from('damage') }]);
+    disk.tamper([{ type: 'put', key: revision(5), value: Buffer.from('damage') }]);
     expect((await failureOf(store.readRevisions([{ main: 5, sub: 0 }]))).name).toBe('StorageCorruptionError');
     expect(found.map(({ name }) => name)).toEqual(['StorageCorruptionError']);
   });
@@ -226,16 +206,14 @@ test('startup detects a bit flip or truncation in any stored record', async () =
 test('startup detects any missing record, unless the remaining data is a valid state', async () => {
   const unnoticed: string[] = [];
   for (const [key] of disk.table.entries('\0', '\xff')) {
-    const copy = new MemoryDisk({}, disk.table.clone());
-    copy.table.apply([{ type: 'del', key: Buffer.from(key, 'latin1') }]);
+    const copy = disk.copy();
+    copy.tamper([{ type: 'del', key: Buffer.from(key, 'latin1') }]);
     await find(copy).then(
       () => unnoticed.push(key),
       (error: unknown) => expect(error).toBeInstanceOf(StorageCorruptionError),
     );
   }
   const expected = [
-    // The newest entry, never committed: as if it had not been appended.
-    logKey(1, 9),
     // The compacted revision, as long as nothing was deleted for it.
     stateKey(1, compactedSubkey),
     ...[1n, 0xfedc_ba98_7654_3210n].map((id) => memberKey(id)),
@@ -246,8 +224,6 @@ test('startup detects any missing record, unless the remaining data is a valid s
     stateKey(1, replySubkey(1, 1)),
   ];
   expect(unnoticed).toEqual(expected.map(byteStringFrom));
-  expect(whole.entries.length).toBe(6);
-  expect(Object.keys(metaKey).length).toBe(4);
 });
 
 function memberKey(id: bigint): Buffer {

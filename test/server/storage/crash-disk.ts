@@ -1,5 +1,5 @@
 /** A member's log and state in memory, with injected delays, faults and crashes. Only one store can have it open. */
-import { type Engine, EngineError, type EngineOp } from '../../../server/storage/engine/engine.ts';
+import { type Engine, EngineError, type EngineFiles, type EngineOp } from '../../../server/storage/engine/engine.ts';
 import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.ts';
 import { MemoryBinding } from '../../../server/storage/engine/memory-engine.ts';
 import { SortedTable } from '../../../server/storage/engine/sorted-table.ts';
@@ -16,6 +16,17 @@ export type DiskStep = 'append' | 'appended' | 'write' | 'flush' | 'flushed';
 export type DiskHook = (step: DiskStep) => Promise<void> | void;
 
 const SEGMENT_SIZES = { segmentBytes: 8 * 1024, reservedBytes: 512 };
+
+/** Returns the file checks of an engine, which report a damaged table while `isDamaged` returns true. */
+export function engineFiles(isDamaged: () => boolean): EngineFiles {
+  return {
+    hasLostLock: false,
+    assertInPlace: () => undefined,
+    findDamage: async () => (isDamaged() ? { description: 'a table', affectsReads: true } : undefined),
+    repair: async () => undefined,
+    hasRoom: async () => true,
+  };
+}
 
 export class CrashDisk {
   /** The state as reads see it. */
@@ -53,17 +64,30 @@ export class CrashDisk {
   /** Returns a new disk with the log, the flushed state, and the first `keepUnflushed` later batches. This one then hangs. */
   crash({ keepUnflushed = 0, onStep = this.onStep } = {}): CrashDisk {
     this.#isCrashed = true;
+    const copy = this.copy(keepUnflushed);
+    copy.onStep = onStep;
+    return copy;
+  }
+
+  /** Returns a disk without a hook that has the log, the flushed state, and the first `keepUnflushed` later batches. */
+  copy(keepUnflushed = Infinity): CrashDisk {
     const table = this.#flushed.clone();
     for (const batch of this.#unflushed.slice(0, keepUnflushed)) table.apply(batch);
-    return new CrashDisk(onStep, table, new Map([...this.files].map(([name, bytes]) => [name, Buffer.from(bytes)])));
+    return new CrashDisk(undefined, table, new Map([...this.files].map(([name, bytes]) => [name, Buffer.from(bytes)])));
+  }
+
+  /** Changes the state durably, as a faulty disk would. */
+  tamper(ops: readonly EngineOp[]): void {
+    this.table.apply(ops);
+    this.#flushed.apply(ops);
   }
 
   /** Returns the unopened store, for one start of a member. */
-  mount(): StoreDisk {
-    return { engine: this.newEngine(), logFolder: this.#logFolder(), segmentSizes: SEGMENT_SIZES, logId: 1n };
+  mount(files?: EngineFiles): StoreDisk {
+    return { engine: this.newEngine(files), logFolder: this.#logFolder(), segmentSizes: SEGMENT_SIZES, logId: 1n };
   }
 
-  newEngine(): Engine {
+  newEngine(files?: EngineFiles): Engine {
     const binding = new MemoryBinding(this.table);
     const write = binding.write.bind(binding);
     binding.open = async () => {
@@ -86,7 +110,7 @@ export class CrashDisk {
       this.#flushBatches(this.#unflushed.findLastIndex((batch) => earlier.has(batch)) + 1);
       await this.#step('flushed');
     };
-    return new GuardedEngine(binding);
+    return new GuardedEngine(Object.assign<MemoryBinding, object>(binding, { files }));
   }
 
   #logFolder(): LogFolder {

@@ -2,12 +2,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { rebuildState } from '../../../server/node/apply/rebuild.ts';
 import type { StateWrite } from '../../../server/state/model/result.ts';
-import { EngineError, type EngineOp } from '../../../server/storage/engine/engine.ts';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
 import type { LoadedMember, MemberStore } from '../../../server/storage/member-store.ts';
-import { hardStateOp } from '../../../server/storage/codec/record-ops.ts';
+import { CrashDisk } from './crash-disk.ts';
 import {
   applied,
   CLUSTER,
@@ -20,35 +17,33 @@ import {
   MEMBER,
   MEMBERS,
   meta,
-  NO_SYNC,
   openStore,
   putRevision,
   session,
   sessionReply,
   stateUpTo,
-  SYNC,
   tombstone,
 } from './member-kit.ts';
 
-let engine: MemoryEngine;
+let disk: CrashDisk;
 let identityFile: MemoryIdentityFile;
 let store: MemberStore;
 let loaded: LoadedMember;
 
 beforeEach(async () => {
-  engine = new MemoryEngine();
+  disk = new CrashDisk();
   identityFile = new MemoryIdentityFile();
   await start();
 });
 
 async function start(): Promise<void> {
-  store = await openStore(engine, { identityFile });
+  store = await openStore(disk.mount(), { identityFile });
   loaded = await store.load();
 }
 
-/** Simulates a power failure that keeps the first `keepUnsynced` unsynced batches, and reopens the store. */
-async function crash(keepUnsynced = 0): Promise<void> {
-  engine = engine.crash({ keepUnsynced });
+/** Simulates a crash that keeps the first `keepUnflushed` unflushed batches of the state, and reopens the store. */
+async function crash(keepUnflushed = Infinity): Promise<void> {
+  disk = disk.crash({ keepUnflushed });
   await start();
 }
 
@@ -76,7 +71,7 @@ describe("a new MemberStore (a member's on-disk Raft log and state)", () => {
 
   test('with a high initial revision treats all earlier revisions as compacted', async () => {
     const first = 2 ** 50;
-    store = await openStore(new MemoryEngine(), { firstNumber: first });
+    store = await openStore(new CrashDisk().mount(), { firstNumber: first });
     const { hardState, logStart, applied: point } = await store.load();
     expect(hardState).toEqual({ term: 0, vote: 0n, commit: 1 });
     expect(logStart).toEqual({ index: 1, term: 0, conf: CONF });
@@ -91,7 +86,6 @@ describe("a new MemberStore (a member's on-disk Raft log and state)", () => {
     await crash();
     expect(loaded.boot).toBe(2);
     await store.close();
-    engine = new MemoryEngine(engine.disk);
     await start();
     expect(loaded.boot).toBe(3);
   });
@@ -110,41 +104,27 @@ describe('the Raft log and hard state on disk', () => {
         conf: { voters: [1n, 2n], learners: [] },
       } as const,
     ];
-    await store.save({ hardState: { term: 2, vote: MEMBER, commit: 1 }, entries: log }, SYNC);
+    await store.save({ hardState: { term: 2, vote: MEMBER, commit: 1 }, entries: log });
     await crash();
     expect(loaded.entries).toEqual(log);
     expect(loaded.hardState).toEqual({ term: 2, vote: MEMBER, commit: 1 });
   });
 
   test('new entries replace everything at and after their first index', async () => {
-    await store.save({ hardState: hard(1), entries: entries(1, 9, 1) }, SYNC);
-    await store.save({ hardState: hard(2), entries: entries(4, 5, 2) }, SYNC);
+    await store.save({ hardState: hard(1), entries: entries(1, 9, 1) });
+    await store.save({ hardState: hard(2), entries: entries(4, 5, 2) });
     await crash();
     expect(loaded.entries).toEqual([...entries(1, 3, 1), ...entries(4, 5, 2)]);
-    await store.save({ entries: entries(6, 7, 2) }, SYNC);
+    await store.save({ entries: entries(6, 7, 2) });
     await crash();
     expect(loaded.entries.map(({ index }) => index)).toEqual([1, 2, 3, 4, 5, 6, 7]);
   });
 
-  test('a power failure keeps or loses an unsynced save atomically', async () => {
-    await store.save({ hardState: hard(1), entries: entries(1, 2, 1) }, SYNC);
-    await store.save({ hardState: hard(1, 2), entries: entries(3, 4, 1) }, NO_SYNC);
-    expect(engine.disk.unsyncedBatches).toBe(1);
-    const kept = engine.crash({ keepUnsynced: 1 });
-    await crash(0);
-    expect(loaded.entries.length).toBe(2);
-    expect(loaded.hardState.commit).toBe(0);
-    engine = kept;
-    await start();
-    expect(loaded.entries.length).toBe(4);
-    expect(loaded.hardState.commit).toBe(2);
-  });
-
   test('concurrent saves take effect in call order', async () => {
     await Promise.all([
-      store.save({ hardState: hard(1), entries: entries(1, 5, 1) }, NO_SYNC),
-      store.save({ hardState: hard(2), entries: entries(2, 2, 2) }, NO_SYNC),
-      store.save({ entries: entries(3, 4, 2) }, SYNC),
+      store.save({ hardState: hard(1), entries: entries(1, 5, 1) }),
+      store.save({ hardState: hard(2), entries: entries(2, 2, 2) }),
+      store.save({ entries: entries(3, 4, 2) }),
     ]);
     await crash();
     expect(loaded.entries.map(({ index, term }) => [index, term])).toEqual([
@@ -155,24 +135,8 @@ describe('the Raft log and hard state on disk', () => {
     ]);
   });
 
-  test('every write batch includes the hard state, so that a lost WAL block cannot restore an older vote', async () => {
-    const batches: (readonly EngineOp[])[] = [];
-    const disk = new MemoryDisk({ beforeWrite: (written) => void batches.push(...written) });
-    const watched = await openStore(new MemoryEngine(disk));
-    await watched.load();
-    batches.length = 0;
-    const hardState = { term: 1, vote: MEMBER, commit: 0 };
-    await watched.save({ hardState }, SYNC);
-    await watched.save({ entries: entries(1, 3, 1) }, SYNC);
-    await watched.save({ state: stateUpTo(0, 2, 1) }, SYNC);
-    await watched.save({ trimTo: meta(2, 1) }, SYNC);
-    await watched.save({ maintenance: [{ kind: 'compacted', revision: 2 }] }, SYNC);
-    expect(batches.length).toBe(5);
-    for (const batch of batches) expect(batch).toContainEqual(hardStateOp(hardState));
-  });
-
   test('the loaded commit index is at least the applied index', async () => {
-    await store.save({ hardState: hard(1, 1), entries: entries(1, 3, 1), state: stateUpTo(0, 3, 1) }, SYNC);
+    await store.save({ hardState: hard(1, 1), entries: entries(1, 3, 1), state: stateUpTo(0, 3, 1) });
     await crash();
     expect(loaded.hardState).toEqual(hard(1, 3));
   });
@@ -181,8 +145,8 @@ describe('the Raft log and hard state on disk', () => {
 describe('the on-disk store of the state machine', () => {
   beforeEach(async () => {
     const writes = [putRevision(2), putRevision(3, 0), tombstone(3, 1, 'k2'), putRevision(4, 0, '\0\xff', '\xfe\0')];
-    await store.save({ hardState: hard(1, 5), entries: entries(1, 5, 1) }, SYNC);
-    await store.save({ state: { writes, applied: applied(5, 1, 4) } }, SYNC);
+    await store.save({ hardState: hard(1, 5), entries: entries(1, 5, 1) });
+    await store.save({ state: { writes, applied: applied(5, 1, 4) } });
   });
 
   test('stores the latest version of each lease', async () => {
@@ -191,7 +155,7 @@ describe('the on-disk store of the state machine', () => {
       lease: { id, ttlMs: 5000, remainingMs, grantedIndex: 4 },
     });
     const writes = [lease(7n), lease(-1n), lease(1n), lease(7n, 300), { kind: 'deleteLease', id: 1n } as const];
-    await store.save({ entries: entries(6, 6, 1), state: { writes, applied: applied(6, 1, 4) } }, SYNC);
+    await store.save({ entries: entries(6, 6, 1), state: { writes, applied: applied(6, 1, 4) } });
     await crash();
     const { leases, revisions } = await dumpState(await store.openState());
     expect(revisions).toHaveLength(4);
@@ -220,7 +184,7 @@ describe('the on-disk store of the state machine', () => {
       { kind: 'deleteSession', id: 300 },
       { kind: 'deleteReply', session: 2, sequence: 1031 },
     ];
-    await store.save({ entries: entries(6, 6, 1), state: { writes, applied: applied(6, 1, 4) } }, SYNC);
+    await store.save({ entries: entries(6, 6, 1), state: { writes, applied: applied(6, 1, 4) } });
     await crash();
     const { leases, sessions } = await dumpState(await store.openState());
     expect(leases).toEqual([lease]);
@@ -250,10 +214,11 @@ describe('the on-disk store of the state machine', () => {
     expect(revisions[2]?.kv).toMatchObject({ key: 'k2', value: '', modRevision: 3 });
   });
 
-  test('loses unsynced writes and their applied index together in a crash, and keeps the log', async () => {
-    await store.save({ hardState: hard(1, 6), entries: entries(6, 6, 1) }, SYNC);
-    await store.save({ state: { writes: [putRevision(5)], applied: applied(6, 1, 5) } }, NO_SYNC);
-    await crash();
+  test('loses unflushed writes and their applied index together in a crash, and keeps the log', async () => {
+    await store.reclaim();
+    await store.save({ hardState: hard(1, 6), entries: entries(6, 6, 1) });
+    await store.save({ state: { writes: [putRevision(5)], applied: applied(6, 1, 5) } });
+    await crash(0);
     expect(loaded.applied).toEqual(applied(5, 1, 4));
     expect(loaded.entries.length).toBe(6);
     expect((await dumpState(await store.openState())).revisions.length).toBe(4);
@@ -269,8 +234,8 @@ describe('the on-disk store of the state machine', () => {
   });
 
   test('reads see every save made before them, awaited or not', async () => {
-    const log = store.save({ hardState: hard(1, 7), entries: entries(6, 7, 1) }, SYNC);
-    const save = store.save({ state: { writes: [putRevision(5)], applied: applied(7, 1, 5) } }, NO_SYNC);
+    const log = store.save({ hardState: hard(1, 7), entries: entries(6, 7, 1) });
+    const save = store.save({ state: { writes: [putRevision(5)], applied: applied(7, 1, 5) } });
     const [found] = await store.readRevisions([{ main: 5, sub: 0 }]);
     expect(found?.kv.value).toBe('v5.0');
     expect((await dumpState(await store.scanRevisions(5))).revisions.length).toBe(5);
@@ -285,9 +250,7 @@ describe('the on-disk store of the state machine', () => {
           { kind: 'compacted', revision: 3 },
           { kind: 'deleteRevision', revision: { main: 2, sub: 0 } },
         ],
-      },
-      SYNC,
-    );
+      });
     const before = await dumpState(scan, 1);
     expect(before.revisions.map(({ revision }) => revision.main)).toEqual([2, 3, 3]);
     const after = await dumpState(await store.scanRevisions(3));
@@ -306,22 +269,24 @@ describe('the on-disk store of the state machine', () => {
     expect(await places(4, 3)).toEqual(['3.0', '3.1', '4.0']);
     expect(await places(3, 3)).toEqual(['3.0', '3.1']);
     expect(await places(3, 4)).toEqual([]);
-    await store.save({ maintenance: [{ kind: 'deleteRevision', revision: { main: 3, sub: 0 } }] }, SYNC);
+    await store.save({ maintenance: [{ kind: 'deleteRevision', revision: { main: 3, sub: 0 } }] });
     await expect(places(4, 3)).rejects.toThrow('revision 3 is missing');
-    await store.save({ maintenance: [{ kind: 'compacted', revision: 3 }] }, SYNC);
+    await store.save({ maintenance: [{ kind: 'compacted', revision: 3 }] });
     expect(await places(4, 3)).toEqual(['3.1', '4.0']);
   });
 
   test('updates the record of one cluster member without changing the others', async () => {
     const member = { id: 1n, name: 'one', peerUrls: ['http://a', 'http://b'], clientUrls: ['http://c'] };
     const writes = [{ kind: 'member', member } as const];
-    await store.save({ entries: entries(6, 6, 1), state: { writes, applied: applied(6, 1, 4) } }, SYNC);
+    await store.save({ entries: entries(6, 6, 1), state: { writes, applied: applied(6, 1, 4) } });
     await crash();
     expect((await dumpState(await store.openState())).members).toEqual([member, MEMBERS[1]]);
   });
 
-  test('reports its size on disk', async () => {
-    expect(await store.allocatedBytes()).toBeGreaterThan(4 * 20);
+  test('reports the size of the state and the log', async () => {
+    const segments = [...disk.files].filter(([name]) => name.endsWith('.seg'));
+    const logBytes = segments.reduce((sum, [, content]) => sum + content.length, 0);
+    expect(await store.allocatedBytes()).toBe(disk.table.bytes + logBytes);
   });
 });
 
@@ -331,7 +296,7 @@ test("a member's storage invokes a callback when a snapshot or backup reader ope
     opened += 1;
     return () => void (closed += 1);
   };
-  const store = await openStore(new MemoryEngine(new MemoryDisk()), { snapshotOpened });
+  const store = await openStore(new CrashDisk().mount(), { snapshotOpened });
   await store.load();
   await (await store.openState()).close();
   expect(opened).toBe(0);
@@ -341,56 +306,10 @@ test("a member's storage invokes a callback when a snapshot or backup reader ope
   expect([opened, closed]).toEqual([2, 2]);
 });
 
-describe('compacting the Raft log on disk', () => {
-  beforeEach(async () => {
-    await store.save({ hardState: hard(1, 5), entries: entries(1, 8, 1), state: stateUpTo(0, 5, 1) }, SYNC);
-  });
-
-  test('deletes entries up to the given index, which becomes the log start', async () => {
-    await store.save({ trimTo: meta(5, 1) }, SYNC);
-    await crash();
-    expect(loaded.logStart).toEqual(meta(5, 1));
-    expect(loaded.entries).toEqual(entries(6, 8, 1));
-    expect(loaded.applied.index).toBe(5);
-  });
-
-  test('is rejected beyond the durable applied index', async () => {
-    expect((await failureOf(store.save({ trimTo: meta(6, 1) }, SYNC))).name).toBe('InvariantError');
-    await crash();
-    await store.save({ state: stateUpTo(5, 8, 1) }, NO_SYNC);
-    const failure = await failureOf(store.save({ trimTo: meta(8, 1) }, SYNC));
-    expect(failure.message).toContain('a trim beyond the durable state');
-  });
-
-  test('may delete entries whose applied state became durable only through the fsync of a later write', async () => {
-    await store.save({ state: stateUpTo(5, 8, 1) }, NO_SYNC);
-    await store.save({ hardState: hard(1, 8) }, SYNC);
-    await store.save({ trimTo: meta(8, 1) }, SYNC);
-    await crash();
-    expect(loaded).toMatchObject({ logStart: meta(8, 1), entries: [], applied: { index: 8 } });
-    await store.save({ entries: entries(9, 9, 1) }, SYNC);
-    await crash();
-    expect(loaded.entries).toEqual(entries(9, 9, 1));
-  });
-
-  test('deletes many entries incrementally, but persists the new log start at once', async () => {
-    await store.save({ hardState: hard(1, 5000), entries: entries(9, 5000, 1) }, SYNC);
-    await store.save({ state: stateUpTo(5, 4990, 1) }, SYNC);
-    const full = await engine.allocatedBytes();
-    await store.save({ trimTo: meta(4990, 1) }, SYNC);
-    const before = engine;
-    await crash();
-    expect(loaded.logStart.index).toBe(4990);
-    expect(loaded.entries.length).toBe(10);
-    expect(await engine.allocatedBytes()).toBeLessThan(full - 4980 * 20);
-    expect(await before.allocatedBytes()).toBeGreaterThan(await engine.allocatedBytes());
-  });
-});
-
 describe('MemberStore.save', () => {
   beforeEach(async () => {
-    await store.save({ hardState: { term: 3, vote: 1n, commit: 3 }, entries: entries(1, 5, 3) }, SYNC);
-    await store.save({ state: stateUpTo(0, 3, 3) }, SYNC);
+    await store.save({ hardState: { term: 3, vote: 1n, commit: 3 }, entries: entries(1, 5, 3) });
+    await store.save({ state: stateUpTo(0, 3, 3) });
   });
 
   const cases: readonly (readonly [string, Parameters<MemberStore['save']>[0]])[] = [
@@ -406,11 +325,11 @@ describe('MemberStore.save', () => {
     ['a commit index beyond the log', { hardState: { term: 3, vote: 1n, commit: 6 } }],
     ['an applied index beyond the log', { state: stateUpTo(3, 6, 3) }],
     ['an applied index that goes back', { state: { writes: [], applied: applied(2, 3) } }],
-    ['a log start that goes back', { trimTo: meta(-1, 0) }],
+    ['a trim beyond the applied state', { trimTo: meta(4, 3) }],
   ];
 
   test.each(cases)('throws InvariantError and writes nothing for %s', async (_, batch) => {
-    expect((await failureOf(store.save(batch, SYNC))).name).toBe('InvariantError');
+    expect((await failureOf(store.save(batch))).name).toBe('InvariantError');
     await crash();
     expect(loaded.entries).toEqual(entries(1, 5, 3));
     expect(loaded.hardState).toEqual({ term: 3, vote: 1n, commit: 3 });
@@ -418,33 +337,12 @@ describe('MemberStore.save', () => {
   });
 });
 
-describe("a member's storage after a failed write", () => {
-  test('rejects all later saves but still serves reads', async () => {
-    await store.save({ hardState: hard(1, 1), entries: entries(1, 1, 1), state: stateUpTo(0, 1, 1) }, SYNC);
-    engine.disk.failNextSync(new EngineError('IO', 'fdatasync: EIO'));
-    const first = await failureOf(store.save({ entries: entries(2, 2, 1) }, SYNC));
-    expect(first).toMatchObject({ name: 'EngineError', code: 'IO' });
-    const second = await failureOf(store.save({ entries: entries(3, 3, 1) }, SYNC));
-    expect(second).toMatchObject({ name: 'EngineError', code: 'IO' });
-    expect((await store.readRevisions([{ main: 2, sub: 0 }]))[0]?.kv.key).toBe('k2');
-    await crash();
-    expect(loaded.entries).toEqual(entries(1, 1, 1));
-  });
-
-  test('reports NO_SPACE if the disk was full', async () => {
-    engine.disk.failNextWrite(new EngineError('NO_SPACE', 'No space left on device'));
-    const failure = await failureOf(store.save({ hardState: hard(1) }, SYNC));
-    expect(failure).toMatchObject({ code: 'NO_SPACE' });
-  });
-});
-
 test('MemberStore.close waits for pending saves, and later calls fail with CLOSED', async () => {
-  const save = store.save({ hardState: hard(1), entries: entries(1, 3, 1) }, SYNC);
+  const save = store.save({ hardState: hard(1), entries: entries(1, 3, 1) });
   await store.close();
   await save;
-  expect(await failureOf(store.save({ hardState: hard(2) }, SYNC))).toMatchObject({ code: 'CLOSED' });
+  expect(await failureOf(store.save({ hardState: hard(2) }))).toMatchObject({ code: 'CLOSED' });
   expect(await failureOf(store.openState())).toMatchObject({ code: 'CLOSED' });
-  engine = new MemoryEngine(engine.disk);
   await start();
   expect(loaded.entries.length).toBe(3);
 });

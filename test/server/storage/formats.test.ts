@@ -1,42 +1,35 @@
 /** Tests how a release handles data of another feature level or store format. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { decodeIdentity } from '../../../server/storage/codec/codec.ts';
-import { metaKey } from '../../../server/storage/codec/keys.ts';
-import { openRecord } from '../../../server/storage/codec/record.ts';
 import type { Engine } from '../../../server/storage/engine/engine.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
 import type { Migration } from '../../../server/storage/formats.ts';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
+import { readLog } from '../../../server/storage/log/read-log.ts';
 import type { MemberStore } from '../../../server/storage/member-store.ts';
-import { applied, entries, failureOf, hard, openStore, type OpenOptions, SYNC } from './member-kit.ts';
+import { CrashDisk } from './crash-disk.ts';
+import { applied, entries, failureOf, hard, openStore, type OpenOptions } from './member-kit.ts';
 
-let disk: MemoryDisk;
+let disk: CrashDisk;
 let identityFile: MemoryIdentityFile;
 
 beforeEach(() => {
-  disk = new MemoryDisk();
+  disk = new CrashDisk();
   identityFile = new MemoryIdentityFile();
 });
 
 const open = (options: OpenOptions = {}): Promise<MemberStore> =>
-  openStore(new MemoryEngine(disk), { identityFile, ...options });
+  openStore(disk.mount(), { identityFile, ...options });
 
 /** Applies the next entry, at `level`. */
 async function storeAt(level: number): Promise<void> {
   const store = await open();
   const index = (await store.load()).applied.index + 1;
   const state = { writes: [], applied: { ...applied(index, 1, 1), level } };
-  await store.save({ hardState: hard(1, index), entries: entries(index, index, 1), state }, SYNC);
+  await store.save({ hardState: hard(1, index), entries: entries(index, index, 1), state });
   await store.close();
 }
 
 async function stored() {
-  const engine = new MemoryEngine(disk);
-  await engine.open();
-  const record = await engine.get(metaKey.identity);
-  await engine.close();
-  const { format, level } = decodeIdentity(openRecord(metaKey.identity, record ?? Buffer.alloc(0), 'the identity'));
+  const { format, level } = (await readLog(disk.mount().logFolder)).metadata;
   return { format, level };
 }
 
@@ -56,6 +49,16 @@ test('an older release rejects data written at a newer cluster version (feature 
   );
   const store = await open({ knownLevel: 1 });
   expect((await store.load()).applied.level).toBe(1);
+});
+
+test('the log has a new feature level before the engine gets the first state that needs it', async () => {
+  const store = await open();
+  await store.load();
+  await store.save({ hardState: hard(1, 1), entries: entries(1, 1, 1) });
+  const levels: number[] = [];
+  disk.onStep = async (step) => void (step === 'write' && levels.push((await stored()).level));
+  await store.save({ state: { writes: [], applied: { ...applied(1, 1, 1), level: 1 } } });
+  expect(levels).toEqual([1]);
 });
 
 describe('a storage format migration', () => {

@@ -1,11 +1,10 @@
 import { expect, it, vi } from 'vitest';
 import type { EngineOp } from '../../../server/storage/engine/engine.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
+import { CrashDisk } from './crash-disk.ts';
 import { compactInParts } from '../../../server/storage/reclaim.ts';
 
 it('compactInParts splits an engine compaction into key ranges of equal data size, even with unevenly spread keys', async () => {
-  const engine = new MemoryEngine(new MemoryDisk());
+  const engine = new CrashDisk().newEngine();
   await engine.open();
   // As after a restore: old revisions at the beginning, new ones far away.
   const numbers = [
@@ -15,7 +14,6 @@ it('compactInParts splits an engine compaction into key ranges of equal data siz
   const keyOf = (number: number): Buffer => Buffer.from(String(number).padStart(16, '0'));
   await engine.write(
     numbers.map((number): EngineOp => ({ type: 'put', key: keyOf(number), value: Buffer.alloc(84) })),
-    { sync: true },
   );
   const range = { gte: keyOf(0), lt: keyOf(9e15) };
   const compacted = vi.spyOn(engine, 'compactRange');

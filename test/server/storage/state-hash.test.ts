@@ -1,12 +1,11 @@
 /** Tests that the state hash is independent of batching, restarts and compaction, and changes with any difference. */
 import { describe, expect, it } from 'vitest';
 import type { SessionOutcome, StateWrite } from '../../../server/state/model/result.ts';
-import { MemoryDisk } from '../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../server/storage/engine/memory-engine.ts';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
 import type { MemberStore } from '../../../server/storage/member-store.ts';
 import { openMemberStore } from '../../../server/storage/open-member-store.ts';
 import { StateHashes } from '../../../server/storage/state-hash.ts';
+import { CrashDisk } from './crash-disk.ts';
 import {
   allChunks,
   applied,
@@ -16,10 +15,8 @@ import {
   kv,
   MEMBER,
   MEMBERS,
-  NO_SYNC,
   openStore,
   putRevision,
-  SYNC,
   tombstone,
 } from './member-kit.ts';
 
@@ -108,18 +105,18 @@ const RELEASED_HASHES: readonly (readonly [StateWrite['kind'], number])[] = [
 ];
 
 interface Disk {
-  readonly disk: MemoryDisk;
+  readonly disk: CrashDisk;
   readonly identityFile: MemoryIdentityFile;
 }
 
 function newDisk(): Disk {
-  return { disk: new MemoryDisk({}), identityFile: new MemoryIdentityFile() };
+  return { disk: new CrashDisk(), identityFile: new MemoryIdentityFile() };
 }
 
 async function open({ disk, identityFile }: Disk, entryCount = 0): Promise<MemberStore> {
-  const store = await openStore(new MemoryEngine(disk), { identityFile });
+  const store = await openStore(disk.mount(), { identityFile });
   await store.load();
-  if (entryCount > 0) await store.save({ hardState: hard(1, entryCount), entries: entries(1, entryCount, 1) }, SYNC);
+  if (entryCount > 0) await store.save({ hardState: hard(1, entryCount), entries: entries(1, entryCount, 1) });
   return store;
 }
 
@@ -130,7 +127,7 @@ async function apply(store: MemberStore, written: readonly (readonly StateWrite[
     let writes = 0;
     const ends = batch.map((some, place) => ({ writes: (writes += some.length), revision: 1 + from + place }));
     const point = applied(from + batch.length, 1);
-    await store.save({ state: { writes: batch.flat(), ends, applied: point } }, NO_SYNC);
+    await store.save({ state: { writes: batch.flat(), ends, applied: point } });
   }
 }
 
@@ -197,12 +194,12 @@ describe('the incremental state hash (which detects diverged members)', () => {
   it('starts from a unique baseline ID on a member that joins an existing cluster', async () => {
     const origins = new Set<number>();
     for (const memberId of [MEMBER, 2n]) {
-      const disk = new MemoryDisk({});
+      const disk = new CrashDisk();
       const identityFile = new MemoryIdentityFile();
       for (let boot = 1; boot <= 2; boot += 1) {
         const bootstrap = { conf: { voters: [], learners: [] }, members: MEMBERS };
         const identity = { clusterId: CLUSTER, memberId };
-        const store = await openMemberStore({ engine: new MemoryEngine(disk), identityFile, identity, bootstrap });
+        const store = await openMemberStore({ ...disk.mount(), identityFile, identity, bootstrap });
         await store.load();
         origins.add(store.hashes.latest.origin);
         await store.close();

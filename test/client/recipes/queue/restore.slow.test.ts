@@ -7,7 +7,6 @@ import { restoreMember } from '../../../../server/backup/restore-member.ts';
 import { seededRandom } from '../../../../server/lib/random.ts';
 import { LeasedKeys } from '../../../../server/state/lease/leased-keys.ts';
 import { LAST_RESERVED } from '../../../../server/state/model/caller.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
 import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.ts';
 import { SdkCluster } from '../../sdk-cluster.ts';
 
@@ -40,7 +39,8 @@ async function restore({ clock }: SdkCluster, backup: Buffer): Promise<SdkCluste
   const leased = new LeasedKeys();
   const restoring = restoreMember({
     backup: new BoltReader((position, bytes) => backup.subarray(position, position + bytes)),
-    newEngine: () => new MemoryEngine(restored.nodes.disk(1n)),
+    newDisk: () => restored.nodes.disk(1n).mount(),
+    refuseLocked: () => Promise.resolve(),
     identityFile: restored.nodes.identityFile(1n),
     identity: { clusterId, memberId: 1n },
     members: [{ id: 1n, name: 'm1', peerUrls: [], clientUrls: [] }],

@@ -4,7 +4,7 @@ import { HeapAccount } from '../../../../server/lib/heap-account.ts';
 import { openMemoryBackup } from '../../../../server/member/backup/memory-backup.ts';
 import { Requests } from '../../../../server/member/requests.ts';
 import type { AuthChange, Command } from '../../../../server/state/model/command.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { MemoryBinding } from '../../../../server/storage/engine/memory-engine.ts';
 import type { BackupReader, StateRecords } from '../../../../server/storage/member-store.ts';
 import { NodeCluster } from '../../node/node-cluster.ts';
 import { compact, del, put, txn } from '../../node/requests.ts';
@@ -93,7 +93,7 @@ it('a backup from memory reads no disk, and restores as a backup after a compact
   const { cluster, member, propose, fileOf } = await start();
   await propose(...everyKind);
   cluster.damaged.add(1n);
-  const reads = [vi.spyOn(MemoryEngine.prototype, 'iterate'), vi.spyOn(MemoryEngine.prototype, 'getMany')];
+  const reads = [vi.spyOn(MemoryBinding.prototype, 'iterate'), vi.spyOn(MemoryBinding.prototype, 'getMany')];
   const opening = member.kv.admin.openBackup();
   const fromMemory = await fileOf(opening);
   expect(await opening).toMatchObject({ isFromMemory: true, revision: member.node.machine.revision });

@@ -47,7 +47,7 @@ function ready(saveId: number, parts: Partial<Ready>): Ready {
 }
 
 type Call =
-  | { readonly kind: 'save'; readonly batch: SaveBatch; readonly sync: boolean }
+  | { readonly kind: 'save'; readonly batch: SaveBatch }
   | { readonly kind: 'install'; readonly meta: SnapshotMeta; readonly hardState: HardState };
 
 /** A fake store whose calls block until the test makes them succeed or fail. */
@@ -58,7 +58,7 @@ class HeldStore {
   /** The two store methods that SaveQueue calls. */
   get port(): Pick<MemberStore, 'save' | 'installSnapshot'> {
     return {
-      save: (batch, { sync }) => this.#hold({ kind: 'save', batch, sync }),
+      save: (batch) => this.#hold({ kind: 'save', batch }),
       installSnapshot: (installed, hardState) => this.#hold({ kind: 'install', meta: installed, hardState }),
     };
   }
@@ -126,7 +126,6 @@ describe("SaveQueue (batches a member's disk writes)", () => {
     saveQueue.flush(8);
     expect(store.last).toEqual({
       kind: 'save',
-      sync: true,
       batch: {
         hardState: hard(1, 1),
         entries: [entry(2, 1)],
@@ -140,18 +139,18 @@ describe("SaveQueue (batches a member's disk writes)", () => {
     expect(saveQueue.writingSince).toBeUndefined();
   });
 
-  it('fsyncs a batch only if one of its Raft Readys requires it', async () => {
+  it('reports a batch as syncing only if one of its Raft Readys requires a sync', async () => {
     const { saveQueue, store } = build();
     saveQueue.addReady(ready(1, { hardState: hard(1, 1) }));
     saveQueue.demand();
     saveQueue.flush(0);
-    expect(store.last).toMatchObject({ sync: false });
+    expect([store.calls.length, saveQueue.isSyncing]).toEqual([1, false]);
     await store.succeed();
     saveQueue.addReady(ready(2, { hardState: hard(1, 2) }));
     saveQueue.addReady(ready(3, { hardState: hard(2, 2), mustSync: true }));
     saveQueue.addReady(ready(4, { hardState: hard(2, 3) }));
     saveQueue.flush(0);
-    expect(store.last).toMatchObject({ sync: true, batch: { hardState: hard(2, 3) } });
+    expect([store.lastBatch, saveQueue.isSyncing]).toEqual([{ hardState: hard(2, 3) }, true]);
   });
 
   it('saves only the newest entry for an index that was overwritten in the queue', () => {
@@ -177,12 +176,10 @@ describe("SaveQueue (batches a member's disk writes)", () => {
     expect(saved).toEqual([]);
     expect(store.last).toEqual({
       kind: 'save',
-      sync: true,
       batch: { hardState: hard(2, 10), entries: [entry(11, 2)] },
     });
     await store.succeed();
     expect(saved).toMatchObject([{ saveId: 3, snapshot: meta(10, 2), afterSave: [ack(1, 1), ack(2, 10)] }]);
-    expect(saveQueue.durablePoint.index).toBe(10);
     expect(saveQueue.writtenPoint.index).toBe(10);
   });
 
@@ -208,36 +205,34 @@ describe("SaveQueue (batches a member's disk writes)", () => {
     expect(saved.map(({ afterSave }) => afterSave)).toEqual([[], [ack(1, 1)]]);
   });
 
-  it('counts applied state as durable only after an fsync that covers it', async () => {
+  it('accepts a trim only when the store has the applied state, and writes the trim lazily', async () => {
     const { saveQueue, store } = build();
     saveQueue.addWrites([write(1)]);
     saveQueue.addApplied(appliedAt(3, 1));
     saveQueue.demand();
     saveQueue.flush(0);
     expect(saveQueue.writtenPoint.index).toBe(0);
-    await store.succeed();
-    expect([saveQueue.writtenPoint.index, saveQueue.durablePoint.index]).toEqual([3, 0]);
-    saveQueue.addReady(ready(1, { entries: [entry(4, 1)] }));
-    saveQueue.flush(0);
-    saveQueue.addApplied(appliedAt(4, 1));
-    await store.succeed();
-    expect([saveQueue.writtenPoint.index, saveQueue.durablePoint.index]).toEqual([3, 3]);
-  });
-
-  it('refuses to trim log entries whose applied state is not yet durable', async () => {
-    const { saveQueue, store } = build();
-    saveQueue.addWrites([write(1)]);
-    saveQueue.addApplied(appliedAt(3, 1));
-    saveQueue.demand();
-    saveQueue.flush(0);
-    await store.succeed();
     expect(() => saveQueue.addTrim(meta(3, 1))).toThrow(InvariantError);
-    saveQueue.addReady(ready(1, { entries: [entry(4, 1)] }));
-    saveQueue.flush(0);
     await store.succeed();
+    expect(saveQueue.writtenPoint.index).toBe(3);
     saveQueue.addTrim(meta(3, 1));
     saveQueue.flush(0);
+    expect(store.calls).toHaveLength(1);
+    saveQueue.flush(LIMITS.lazyWriteMs);
     expect(store.lastBatch).toEqual({ trimTo: meta(3, 1) });
+  });
+
+  it('writes the deferred batch after the one in progress when it finishes', async () => {
+    const { saveQueue, store } = build();
+    saveQueue.addReady(ready(1, { entries: [entry(1, 1)] }));
+    saveQueue.flush(0);
+    saveQueue.addReady(ready(2, { hardState: hard(1, 1) }));
+    const finished = saveQueue.finish(0);
+    await store.succeed();
+    expect(store.lastBatch).toEqual({ hardState: hard(1, 1) });
+    await store.succeed();
+    await finished;
+    expect(saveQueue.isIdle).toBe(true);
   });
 
   it('counts pending state writes until they are flushed', async () => {
@@ -260,14 +255,14 @@ describe("SaveQueue (batches a member's disk writes)", () => {
     expect(store.calls).toEqual([]);
     expect(saveQueue.isSyncing).toBe(false);
     saveQueue.flush(10 + LIMITS.lazyWriteMs);
-    expect(store.last).toMatchObject({ sync: false });
+    expect(store.lastBatch).toMatchObject({ hardState: hard(1, 0), state: { applied: appliedAt(1, 1) } });
     await store.succeed();
     saveQueue.addApplied(appliedAt(2, 1));
     saveQueue.flush(100);
     saveQueue.addReady(ready(2, { entries: [entry(3, 1)] }));
     expect(saveQueue.isSyncing).toBe(true);
     saveQueue.flush(101);
-    expect(store.last).toMatchObject({ sync: true, batch: { state: { applied: appliedAt(2, 1) } } });
+    expect(store.last).toMatchObject({ batch: { state: { applied: appliedAt(2, 1) } } });
     expect(saveQueue.isSyncing).toBe(true);
     await store.succeed();
     expect(saveQueue.isSyncing).toBe(false);

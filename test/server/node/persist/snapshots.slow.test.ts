@@ -26,8 +26,6 @@ async function withLaggard(
   await cluster.clock.advance(2500);
   await writeSome(leader, 60, valueBytes);
   expect(leader.node.status().startIndex).toBeGreaterThan(laggard.node.status().lastIndex);
-  // Sync now, so that every later sync on this disk belongs to the snapshot.
-  await laggard.store.save({}, { sync: true });
   return { leader, laggard };
 }
 
@@ -211,8 +209,8 @@ describe('receiving a snapshot', () => {
 
 describe('a member whose disk fails while it receives a snapshot', () => {
   const failures: readonly (readonly [string, (member: RunningMember) => void])[] = [
-    ['in a write', ({ node }) => cluster.disk(node.id).failNextWrite(new EngineError('NO_SPACE', 'ENOSPC'))],
-    ['in a sync', ({ node }) => cluster.disk(node.id).failNextSync(new EngineError('IO', 'EIO'))],
+    ['in a write', ({ node }) => cluster.disk(node.id).failNext('write', new EngineError('NO_SPACE', 'ENOSPC'))],
+    ['in a flush', ({ node }) => cluster.disk(node.id).failNext('flush', new EngineError('IO', 'EIO'))],
   ];
   for (const [where, breakDisk] of failures) {
     // The member has nothing else to write, so without stopping it would reject snapshots forever.

@@ -1,6 +1,7 @@
 /** Tests that records round-trip, and that keys sort in numeric order. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { HardState } from '../../../../proto/gen/quorate/internal/raft.ts';
 import * as codec from '../../../../server/storage/codec/codec.ts';
 import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.ts';
 import * as keys from '../../../../server/storage/codec/keys.ts';
@@ -35,17 +36,13 @@ async function readsBack<T>(
 describe('the storage codec', () => {
   test('round-trips Raft hard states', async () => {
     const hardState = fc.record({ term: number, vote: fc.oneof(fc.constant(0n), id), commit: number });
-    await readsBack(hardState, codec.encodeHardState, codec.decodeHardState);
+    await readsBack(hardState, (value) => HardState.encode(codec.hardStateMessage(value)).finish(), (bytes) => codec.hardStateFrom(HardState.decode(bytes)));
   });
   test('round-trips applied index records', async () => {
     const point = fc.record({ index: number, term: number, conf, revision: number, level: fc.nat() });
     await readsBack(point, codec.encodeApplied, codec.decodeApplied);
   });
   test('round-trips members', () => readsBack(member, codec.encodeMember, codec.decodeMember));
-  test('round-trips the record that identifies which stored copy of the state is active', async () => {
-    const active = fc.record({ generation: fc.nat(0xffff_fff0), logStart: snapshotMeta });
-    await readsBack(active, codec.encodeActive, codec.decodeActive);
-  });
   test('round-trips numbers', () => readsBack(number, codec.encodeNumber, codec.decodeNumber));
   test('round-trips snapshot headers and trailers', async () => {
     const header = fc.record({ formatVersion: fc.nat(), clusterId: id, meta: snapshotMeta, revision: number });
@@ -70,9 +67,7 @@ test('the storage decoders throw StorageCorruptionError for malformed payloads',
   const attempts: readonly (readonly [(payload: Buffer) => unknown, readonly number[]])[] = [
     [codec.decodeApplied, []],
     [codec.decodeApplied, [0x1a, 0, 0x20, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]],
-    [codec.decodeActive, [0, 0, 0]],
     [codec.decodeNumber, [0x00, 0x20, 0, 0, 0, 0, 0, 0]],
-    [codec.decodeIdentity, [0, 0, 0, 1]],
     [codec.decodeSnapshotTrailer, [1, 2, 3]],
     [codec.decodeSnapshotHeader, []],
   ];
@@ -105,21 +100,6 @@ describe('checksummed storage records', () => {
 });
 
 describe('storage keys', () => {
-  const generation = fc.nat(0xffff_fff0);
-
-  test('of Raft log entries sort by generation (which each installed snapshot increases), then by index', async () => {
-    await fc.assert(
-      fc.property(generation, number, generation, number, (g1, i1, g2, i2) => {
-        const [a, b] = [keys.logKey(g1, i1), keys.logKey(g2, i2)];
-        expect(Math.sign(a.compare(b))).toBe(Math.sign(g1 - g2 || i1 - i2));
-        expect(keys.logIndexOf(a)).toBe(i1);
-        const { gte, lt } = keys.logRange(g1, i1);
-        expect(b.compare(gte) >= 0 && b.compare(lt) < 0).toBe(g2 === g1 && i2 >= i1);
-      }),
-      { seed: 13 },
-    );
-  });
-
   test('of revisions round-trip and sort by main revision and sub-revision', async () => {
     const revision = fc.record({ main: number, sub: fc.nat(0xffff_ffff) });
     await fc.assert(

@@ -1,14 +1,12 @@
 /** Tests that a large save is encoded in slices and yields to the event loop. */
 import { expect, it } from 'vitest';
-import { encodeInSlices } from '../../../../server/storage/codec/large-batch.ts';
-import { encode } from '../../../../server/storage/codec/state-ops.ts';
+import { encode, encodeInSlices } from '../../../../server/storage/codec/state-ops.ts';
 import type { EngineOp } from '../../../../server/storage/engine/engine.ts';
 import { tombstone } from '../../../../server/state/mvcc/revision-writer.ts';
-import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
 import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
 import type { StateWrite } from '../../../../server/state/model/result.ts';
-import { applied, dumpState, entries, hard, NO_SYNC, openStore, putRevision, SYNC } from '../member-kit.ts';
+import { CrashDisk } from '../crash-disk.ts';
+import { applied, dumpState, entries, hard, openStore, putRevision } from '../member-kit.ts';
 
 const MANY = 5_001;
 const MEBIBYTE = 1024 * 1024;
@@ -26,7 +24,7 @@ it('encoding a large write in chunks produces the same database records as encod
     { kind: 'grantClock', clock } as const,
     ...Array.from({ length: MANY }, (_, i) => reply(i)),
   ];
-  expect((await encodeInSlices(1, { entries: [], writes })).state).toEqual(encode(1, writes));
+  expect(await encodeInSlices(1, writes)).toEqual(encode(1, writes));
 });
 
 it('the memory-saving encoding of a large deletion produces the same bytes as encoding each tombstone separately', () => {
@@ -46,16 +44,16 @@ it('a large save to disk completes before later saves, and a read waits for all 
     pauses += 1;
     return new Promise((done) => void setImmediate(done));
   };
-  const store = await openStore(new MemoryEngine(new MemoryDisk()), { pause });
+  const store = await openStore(new CrashDisk().mount(), { pause });
   await store.load();
-  await store.save({ hardState: hard(1), entries: entries(1, 3, 1) }, SYNC);
+  await store.save({ hardState: hard(1), entries: entries(1, 3, 1) });
   const ended: string[] = [];
   const saves = [
-    store.save({ state: { writes: LARGE, applied: applied(1, 1, 2) } }, NO_SYNC).then(() => ended.push('large')),
+    store.save({ state: { writes: LARGE, applied: applied(1, 1, 2) } }).then(() => ended.push('large')),
     store
-      .save({ state: { writes: [putRevision(3)], applied: applied(2, 1, 3) } }, NO_SYNC)
+      .save({ state: { writes: [putRevision(3)], applied: applied(2, 1, 3) } })
       .then(() => ended.push('next')),
-    store.save({ state: { writes: [putRevision(4)], applied: applied(3, 1, 4) } }, SYNC).then(() => ended.push('last')),
+    store.save({ state: { writes: [putRevision(4)], applied: applied(3, 1, 4) } }).then(() => ended.push('last')),
   ];
   const state = await dumpState(await store.openState(), 1_000);
   await Promise.all(saves);
@@ -64,24 +62,23 @@ it('a large save to disk completes before later saves, and a read waits for all 
   expect(pauses).toBe(3);
 });
 
-it('a save to disk yields to the event loop after each large log entry or value, and stores all the data', async () => {
+it('a save to disk yields to the event loop after each large value, and stores all the data', async () => {
   let pauses = 0;
   const pause = async (): Promise<void> => {
     pauses += 1;
   };
-  const disk = new MemoryDisk();
+  const disk = new CrashDisk();
   const identityFile = new MemoryIdentityFile();
-  const store = await openStore(new MemoryEngine(disk), { identityFile, pause });
+  const store = await openStore(disk.mount(), { identityFile, pause });
   await store.load();
   const large = entries(1, 3, 1).map((entry) => ({ ...entry, data: Buffer.alloc(MEBIBYTE, entry.index) }));
-  await store.save({ hardState: hard(1), entries: large }, SYNC);
-  expect(pauses).toBe(3);
+  await store.save({ hardState: hard(1), entries: large });
   const writes = [2, 3].map((main) => putRevision(main, 0, `k${main}`, String(main).repeat(MEBIBYTE)));
-  await store.save({ state: { writes, applied: applied(2, 1, 3) } }, SYNC);
-  expect(pauses).toBe(5);
+  await store.save({ state: { writes, applied: applied(2, 1, 3) } });
+  expect(pauses).toBe(2);
   await store.close();
 
-  const again = await openStore(new MemoryEngine(disk), { identityFile });
+  const again = await openStore(disk.mount(), { identityFile });
   const { entries: loaded } = await again.load();
   expect(loaded.map(({ index, data }, place) => [index, large[place]?.data.equals(data)])).toEqual([
     [1, true],

@@ -3,8 +3,8 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { SessionOutcome, StateWrite } from '../../../../server/state/model/result.ts';
 import { SessionTable } from '../../../../server/state/session/session-table.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
-import { applied, dumpState, entries, hard, openStore, putRevision, SYNC } from '../member-kit.ts';
+import { CrashDisk } from '../crash-disk.ts';
+import { applied, dumpState, entries, hard, openStore, putRevision } from '../member-kit.ts';
 
 const plain: SessionOutcome = { ok: true, result: { kind: 'put', prevKv: undefined } };
 const otherwise: SessionOutcome = { ok: false, code: 'LEASE_NOT_FOUND', detail: 'lease 7' };
@@ -18,7 +18,7 @@ const step = fc.record({
 });
 
 async function saved(steps: readonly (typeof step extends fc.Arbitrary<infer Step> ? Step : never)[]) {
-  const store = await openStore(new MemoryEngine());
+  const store = await openStore(new CrashDisk().mount());
   await store.load();
   const table = new SessionTable();
   let writes: StateWrite[] = [1, 2].flatMap(() => {
@@ -31,9 +31,7 @@ async function saved(steps: readonly (typeof step extends fc.Arbitrary<infer Ste
     index += 1;
     const point = applied(index, 1, revision);
     await store.save(
-      { hardState: hard(1, index), entries: entries(index, index, 1), state: { writes, applied: point } },
-      SYNC,
-    );
+      { hardState: hard(1, index), entries: entries(index, index, 1), state: { writes, applied: point } });
     writes = [];
   };
   const next = [1, 1];

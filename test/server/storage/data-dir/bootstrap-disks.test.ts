@@ -78,7 +78,7 @@ describe("a new cluster's time-based initial revision with --small-revisions (at
 
 it("identity.json hides the initial members' disk IDs from older releases if all the IDs contain a timestamp", async () => {
   const file = new MemoryIdentityFile();
-  const identity = { clusterId: 1n, memberId: 0n, engine: 'memory', phase: 'founding', isAlone: false } as const;
+  const identity = { clusterId: 1n, memberId: 0n, phase: 'founding', isAlone: false } as const;
   for (const disks of [madeAt(NOW, NOW), bootstrapDisks('d1', datedDisk('d2', NOW))]) {
     await writeIdentity(file, { ...identity, bootstrapDisks: disks });
     expect((await readIdentity(file))?.bootstrapDisks).toEqual(disks);

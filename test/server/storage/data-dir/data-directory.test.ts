@@ -24,7 +24,6 @@ async function modeOf(path: string): Promise<string> {
 const IDENTITY = {
   clusterId: 0xabcn,
   memberId: 0xffff_ffff_ffff_ffffn,
-  engine: 'rocksdb',
   phase: 'ready',
   isAlone: false,
   bootstrapDisks: new Map([[1n, 'd1']]),
@@ -35,7 +34,6 @@ test('openDataDirectory creates the directory and its parents with mode 700', as
   const directory = await openDataDirectory(path);
   expect(directory.path).toBe(path);
   for (const made of [join(root, 'a'), join(root, 'a', 'b'), path]) expect(await modeOf(made)).toBe('700');
-  expect(directory.engineLocation('rocksdb')).toBe(join(path, 'rocksdb'));
   expect(await readdir(path)).toEqual([]);
 });
 
@@ -112,11 +110,10 @@ describe('identity.json in the data directory', () => {
     expect(await modeOf(join(path, 'identity.json'))).toBe('600');
     expect(await readdir(path)).toEqual(['identity.json']);
     expect(JSON.parse(await readFile(join(path, 'identity.json'), 'utf8'))).toEqual({
-      formatVersion: 1,
+      formatVersion: 6,
       founders: { 1: 'd1' },
       clusterId: 'abc',
       memberId: 'ffffffffffffffff',
-      engine: 'rocksdb',
       phase: 'ready',
     });
   });
@@ -134,12 +131,12 @@ describe('identity.json in the data directory', () => {
         isImport: false,
       } as const;
       await writeIdentity(file, { ...IDENTITY, phase, pendingRestore });
-      expect(JSON.parse((await file.read()) ?? '')).toMatchObject({ formatVersion: 2 });
+      expect(JSON.parse((await file.read()) ?? '')).toMatchObject({ formatVersion: 6 });
       expect(await readIdentity(file)).toEqual({ ...IDENTITY, phase, pendingRestore });
     },
   );
 
-  test('uses a newer format version for states that older releases would misread', async () => {
+  test('stores the guard, a vote and dated disk IDs', async () => {
     const [peer, vote] = [
       { name: 'b', peerUrls: ['http://b:1'] },
       { name: 'a', clusterId: 0xabn },
@@ -147,15 +144,14 @@ describe('identity.json in the data directory', () => {
     const pendingRestore = { ...peer, restoreId: 'r', others: [], waitsFor: 'majority', isImport: true, vote } as const;
     const guard = { origin: 'restore', members: [peer] } as const;
     const stopped = { ...guard, conflict: { clusterId: 0xcdn, peerUrls: peer.peerUrls } };
-    for (const [fields, formatVersion] of [
-      [{ pendingRestore }, 3],
-      [{ guard: stopped }, 3],
-      [{ phase: 'founding', bootstrapDisks: new Map([[1n, 'd+small@1']]) }, 3],
-      [{ guard }, 1],
+    for (const fields of [
+      { pendingRestore },
+      { guard: stopped },
+      { phase: 'founding', bootstrapDisks: new Map([[1n, 'd+small@1']]) },
+      { guard },
     ] as const) {
       const file = new MemoryIdentityFile();
       await writeIdentity(file, { ...IDENTITY, ...fields });
-      expect(JSON.parse((await file.read()) ?? '')).toMatchObject({ formatVersion });
       expect(await readIdentity(file)).toEqual({ ...IDENTITY, ...fields });
     }
   });
@@ -181,7 +177,7 @@ describe('identity.json in the data directory', () => {
     ['invalid JSON', '{', 'IDENTITY_UNREADABLE'],
     ['a number', '7', 'IDENTITY_UNREADABLE'],
     ['null', 'null', 'IDENTITY_UNREADABLE'],
-    ['an unknown format version', JSON.stringify({ ...good, formatVersion: 6 }), 'FORMAT_UNKNOWN'],
+    ['an unknown format version', JSON.stringify({ ...good, formatVersion: 7 }), 'FORMAT_UNKNOWN'],
     ['no format version', JSON.stringify({ ...good, formatVersion: undefined }), 'IDENTITY_UNREADABLE'],
     ['an id that is a number', JSON.stringify({ ...good, clusterId: 5 }), 'IDENTITY_UNREADABLE'],
     ['an id that is not hexadecimal', JSON.stringify({ ...good, memberId: '0x1' }), 'IDENTITY_UNREADABLE'],
@@ -199,6 +195,13 @@ describe('identity.json in the data directory', () => {
     expect(holdsMember(path)).toBe(false);
     await writeFile(join(path, 'identity.json'), '{');
     expect(holdsMember(path)).toBe(true);
+  });
+
+  test('names the engine of an old format, and is not written before the conversion', async () => {
+    const file = new MemoryIdentityFile(JSON.stringify(good));
+    const old = (await readIdentity(file)) ?? expect.unreachable();
+    expect(old.oldEngine).toBe('rocksdb');
+    await expect(writeIdentity(file, old)).rejects.toThrow('not converted');
   });
 
   test('is accepted with only the required fields', async () => {

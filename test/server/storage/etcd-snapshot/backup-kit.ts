@@ -3,8 +3,6 @@ import { rebuildState } from '../../../../server/node/apply/rebuild.ts';
 import { LAST_RESERVED } from '../../../../server/state/model/caller.ts';
 import { LeasedKeys } from '../../../../server/state/lease/leased-keys.ts';
 import type { StateMachine } from '../../../../server/state/state-machine.ts';
-import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
 import { boltFileOf, type Slices } from '../../../../server/storage/etcd-snapshot/bolt-file.ts';
 import type { LeafElement } from '../../../../server/storage/etcd-snapshot/bolt-page.ts';
 import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.ts';
@@ -12,6 +10,7 @@ import type { RestoredState } from '../../../../server/storage/etcd-snapshot/res
 import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
 import type { MemberStore } from '../../../../server/storage/member-store.ts';
 import { restoreMember } from '../../../../server/backup/restore-member.ts';
+import { CrashDisk } from '../crash-disk.ts';
 import { CLUSTER, MEMBER, MEMBERS, openStore } from '../member-kit.ts';
 
 export type Buckets = Readonly<Record<string, readonly LeafElement[]>>;
@@ -43,19 +42,20 @@ export interface RestoredFromOptions {
   readonly bumpRevision?: number;
   /** The wall clock time of the restore. */
   readonly nowMs?: number;
-  readonly disk?: MemoryDisk;
+  readonly disk?: CrashDisk;
   readonly identityFile?: MemoryIdentityFile;
   readonly clear?: () => Promise<void>;
 }
 
 export async function restoredFrom(
   backup: BoltReader,
-  { disk = new MemoryDisk(), identityFile = new MemoryIdentityFile(), ...options }: RestoredFromOptions = {},
+  { disk = new CrashDisk(), identityFile = new MemoryIdentityFile(), ...options }: RestoredFromOptions = {},
 ): Promise<RestoredState & { readonly machine: StateMachine; readonly store: MemberStore }> {
   const leased = new LeasedKeys();
   const restored = await restoreMember({
     backup,
-    newEngine: () => new MemoryEngine(disk),
+    newDisk: () => disk.mount(),
+    refuseLocked: () => Promise.resolve(),
     identityFile,
     identity: { clusterId: CLUSTER, memberId: MEMBER },
     members: MEMBERS,
@@ -67,7 +67,7 @@ export async function restoredFrom(
     nowMs: Date.UTC(2027, 0),
     ...options,
   });
-  const store = await openStore(new MemoryEngine(disk), { identityFile });
+  const store = await openStore(disk.mount(), { identityFile });
   await store.load();
   return { ...restored, machine: await rebuildState(store), store };
 }

@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { StateMachine } from '../../../../server/state/state-machine.ts';
 import { compactedSubkey, stateKey, stateTable, tableOf } from '../../../../server/storage/codec/keys.ts';
 import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { MemoryBinding } from '../../../../server/storage/engine/memory-engine.ts';
 import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.ts';
 import type { LeafElement } from '../../../../server/storage/etcd-snapshot/bolt-page.ts';
 import {
@@ -63,7 +63,7 @@ describe('a deleted key in a restored backup', () => {
 it('restore writes metadata after the keys, so that no SSTable has a key range that overlaps all others', async () => {
   const lease = leaseElement({ id: 5n, ttlMs: 60_000, remainingMs: 60_000, grantedIndex: 3 });
   const backup = await backupOf({ key: [put(2, 'a'), put(3, 'b')], lease: [lease], meta: compacted(1) });
-  const write = vi.spyOn(MemoryEngine.prototype, 'write');
+  const write = vi.spyOn(MemoryBinding.prototype, 'write');
   await restoredFrom(backup, { bumpRevision: 0 });
   const [state = [], head = []] = write.mock.calls.map(([ops]) => ops.map(({ key }) => key));
   write.mockRestore();

@@ -4,9 +4,9 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { Entry, HardState } from '../../../../server/raft/types.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
 import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
 import type { LoadedMember, MemberStore } from '../../../../server/storage/member-store.ts';
+import { CrashDisk } from '../crash-disk.ts';
 import {
   allChunks,
   dumpMember,
@@ -18,14 +18,13 @@ import {
   openStore,
   putRevision,
   stateUpTo,
-  SYNC,
 } from '../member-kit.ts';
 
 /** Returns the leader's store, with 40 entries of term 3. */
 async function leader(): Promise<MemberStore> {
-  const store = await openStore(new MemoryEngine(), { memberId: 1n });
+  const store = await openStore(new CrashDisk().mount(), { memberId: 1n });
   await store.load();
-  await store.save({ hardState: hard(3, 40), entries: entries(1, 40, 3), state: stateUpTo(0, 40, 3) }, SYNC);
+  await store.save({ hardState: hard(3, 40), entries: entries(1, 40, 3), state: stateUpTo(0, 40, 3) });
   return store;
 }
 
@@ -39,22 +38,23 @@ interface Diverged {
 /** Returns a restarted member that has applied a different value than its peers. */
 async function diverged(hardState: HardState, log: readonly Entry[], applied = 3, trimmedTo = 0): Promise<Diverged> {
   const identityFile = new MemoryIdentityFile();
-  let engine = new MemoryEngine();
-  const open = async (): Promise<MemberStore> => openStore(engine, { identityFile, memberId: 2n });
+  let disk = new CrashDisk();
+  const open = async (): Promise<MemberStore> => openStore(disk.mount(), { identityFile, memberId: 2n });
   const first = await open();
   await first.load();
   const term = log[applied - 1]?.term ?? 0;
   const state = stateUpTo(0, applied, term);
   const wrong = { ...state, writes: [putRevision(2, 0, 'k2', 'wrong'), ...state.writes.slice(1)] };
-  await first.save({ hardState, entries: log, state: wrong }, SYNC);
-  if (trimmedTo > 0) await first.save({ trimTo: meta(trimmedTo, term) }, SYNC);
+  await first.save({ hardState, entries: log, state: wrong });
+  if (trimmedTo > 0) await first.save({ trimTo: meta(trimmedTo, term) });
+  await first.reclaim();
   await first.markDiverged(applied);
-  engine = engine.crash();
+  disk = disk.crash();
   const store = await open();
   const loaded = await store.load();
   expect(loaded.divergedIndex).toBe(applied);
   const again = async (): ReturnType<typeof dumpMember> => {
-    engine = engine.crash();
+    disk = disk.crash();
     const next = await open();
     return dumpMember(await next.load(), next);
   };
@@ -114,7 +114,7 @@ describe("replacing a diverged state with the leader's snapshot", () => {
     const last = left.at(-1)?.index ?? 40;
     const later = { ...hardState, term: 6, vote: 0n };
     const more = entries(last + 1, last + 1, 6);
-    await store.save({ hardState: later, entries: more }, SYNC);
+    await store.save({ hardState: later, entries: more });
     const state = await dumpState(await sender.openState());
     const found = { hardState: later, logStart: meta(40, 3), entries: [...left, ...more], state };
     expect(await again()).toEqual(found);
@@ -127,7 +127,7 @@ describe("replacing a diverged state with the leader's snapshot", () => {
     expect((await failureOf(store.replaceState(loaded))).message).toBe(
       'the snapshot is at index 40, but the log begins after 42',
     );
-    await old.save({ entries: entries(41, 43, 3), state: stateUpTo(40, 43, 3) }, SYNC);
+    await old.save({ entries: entries(41, 43, 3), state: stateUpTo(40, 43, 3) });
     await receive(store, old);
     expect((await store.replaceState(loaded)).entries).toEqual(entries(44, 45, 3));
   });

@@ -1,10 +1,10 @@
 /** Tests that a snapshot is transferred intact or rejected, and that it is installed atomically. */
 import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { bytesFrom, byteStringFrom } from '../../../../server/lib/bytes.ts';
 import { NAME_LENGTH_MAX } from '../../../../server/state/auth/auth-limits.ts';
 import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.ts';
 import { stateRange } from '../../../../server/storage/codec/keys.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
 import type { MemberStore } from '../../../../server/storage/member-store.ts';
 import {
   CHUNK_BYTES_MAX,
@@ -14,6 +14,7 @@ import {
 } from '../../../../server/storage/snapshot/snapshot-frame.ts';
 import { SnapshotError } from '../../../../server/storage/storage-errors.ts';
 import { encodeSnapshotHeader } from '../../../../server/storage/codec/codec.ts';
+import { CrashDisk } from '../crash-disk.ts';
 import {
   allChunks,
   applied,
@@ -25,27 +26,25 @@ import {
   hard,
   MEMBERS,
   meta,
-  NO_SYNC,
   openStore,
   putRevision,
   session,
   sessionReply,
   stateUpTo,
-  SYNC,
 } from '../member-kit.ts';
 
 interface Side {
-  engine: MemoryEngine;
+  disk: CrashDisk;
   readonly identityFile: MemoryIdentityFile;
   store: MemberStore;
 }
 
 async function newSide(memberId: bigint, clusterId = CLUSTER): Promise<Side> {
-  const engine = new MemoryEngine();
+  const disk = new CrashDisk();
   const identityFile = new MemoryIdentityFile();
-  const store = await openStore(engine, { identityFile, memberId, clusterId });
+  const store = await openStore(disk.mount(), { identityFile, memberId, clusterId });
   await store.load();
-  return { engine, identityFile, store };
+  return { disk, identityFile, store };
 }
 
 let sender: Side;
@@ -54,14 +53,15 @@ let receiver: Side;
 beforeEach(async () => {
   sender = await newSide(1n);
   receiver = await newSide(2n);
-  await sender.store.save({ hardState: hard(3, 40), entries: entries(1, 40, 3), state: stateUpTo(0, 40, 3) }, SYNC);
-  await receiver.store.save({ hardState: hard(2, 3), entries: entries(1, 9, 1), state: stateUpTo(0, 3, 1) }, SYNC);
+  await sender.store.save({ hardState: hard(3, 40), entries: entries(1, 40, 3), state: stateUpTo(0, 40, 3) });
+  await receiver.store.save({ hardState: hard(2, 3), entries: entries(1, 9, 1), state: stateUpTo(0, 3, 1) });
+  await receiver.store.reclaim();
 });
 
 /** Simulates a power failure on the receiver. */
-async function crashReceiver(keepUnsynced = 0): Promise<Awaited<ReturnType<typeof dumpMember>>> {
-  receiver.engine = receiver.engine.crash({ keepUnsynced });
-  receiver.store = await openStore(receiver.engine, { identityFile: receiver.identityFile, memberId: 2n });
+async function crashReceiver(keepUnflushed = 0): Promise<Awaited<ReturnType<typeof dumpMember>>> {
+  receiver.disk = receiver.disk.crash({ keepUnflushed });
+  receiver.store = await openStore(receiver.disk.mount(), { identityFile: receiver.identityFile, memberId: 2n });
   return dumpMember(await receiver.store.load(), receiver.store);
 }
 
@@ -71,28 +71,24 @@ async function receive(chunks: readonly Buffer[]): Promise<void> {
   await writer.finish();
 }
 
+function recordsOf({ disk }: Side, generation: number): readonly Buffer[] {
+  const { gte, lt } = stateRange(generation);
+  return disk.table.entries(byteStringFrom(gte), byteStringFrom(lt)).map(([key]) => bytesFrom(key));
+}
+
 /** Counts the receiver's state records in each generation. */
-async function recordsByGeneration(): Promise<readonly number[]> {
-  const counts: number[] = [];
-  for (const generation of [1, 2, 3, 4]) {
-    const iterator = receiver.engine.iterate(stateRange(generation));
-    counts.push((await iterator.next(1000)).length);
-    await iterator.close();
-  }
-  return counts;
+function recordsByGeneration(): readonly number[] {
+  return [1, 2, 3, 4].map((generation) => recordsOf(receiver, generation).length);
 }
 
 describe('snapshot transfer between stores', () => {
   test('includes an auth role with the longest allowed name', async () => {
     const write = { kind: 'putRole', role: { name: '€'.repeat(NAME_LENGTH_MAX), permissions: [] } } as const;
     const next = stateUpTo(40, 41, 3);
-    await sender.store.save({ entries: entries(41, 41, 3), state: { ...next, writes: [...next.writes, write] } }, SYNC);
+    await sender.store.save({ entries: entries(41, 41, 3), state: { ...next, writes: [...next.writes, write] } });
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(41, 3), hard(3, 41));
-    const iterator = receiver.engine.iterate(stateRange(2));
-    const records = await iterator.next(1000);
-    await iterator.close();
-    expect(records.filter(([key]) => key.includes(write.role.name))).toHaveLength(1);
+    expect(recordsOf(receiver, 2).filter((key) => key.includes(write.role.name))).toHaveLength(1);
   });
 
   test("the receiver gets the sender's state, an empty Raft log, and the hard state passed to installSnapshot", async () => {
@@ -100,7 +96,7 @@ describe('snapshot transfer between stores', () => {
     for (const chunk of await allChunks(sender.store)) await writer.writeChunk(chunk);
     const received = await writer.finish();
     expect(received).toEqual(meta(40, 3));
-    expect(receiver.engine.disk.unsyncedBatches).toBe(0);
+    expect(receiver.disk.unflushedBatches).toBe(0);
     await receiver.store.installSnapshot(received, hard(3, 40));
     const expected = await dumpState(await sender.store.openState());
     expect(await dumpState(await receiver.store.openState())).toEqual(expected);
@@ -112,7 +108,7 @@ describe('snapshot transfer between stores', () => {
   test('includes leases', async () => {
     const lease = { id: 7n, ttlMs: 5000, remainingMs: 300, grantedIndex: 4 };
     const writes = [{ kind: 'putLease', lease } as const];
-    await sender.store.save({ entries: entries(41, 41, 3), state: { writes, applied: applied(41, 3, 41) } }, SYNC);
+    await sender.store.save({ entries: entries(41, 41, 3), state: { writes, applied: applied(41, 3, 41) } });
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(41, 3), hard(3, 41));
     expect((await dumpState(await receiver.store.openState())).leases).toEqual([lease]);
@@ -120,7 +116,7 @@ describe('snapshot transfer between stores', () => {
 
   test('includes sessions and their cached replies', async () => {
     const writes = [session(1), session(2), sessionReply(1, 1), sessionReply(2, 1024)];
-    await sender.store.save({ entries: entries(41, 41, 3), state: { writes, applied: applied(41, 3, 41) } }, SYNC);
+    await sender.store.save({ entries: entries(41, 41, 3), state: { writes, applied: applied(41, 3, 41) } });
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(41, 3), hard(3, 41));
     expect((await dumpState(await receiver.store.openState())).sessions).toEqual(writes);
@@ -129,9 +125,9 @@ describe('snapshot transfer between stores', () => {
   test('the receiver can append entries after the snapshot', async () => {
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
-    await receiver.store.save({ entries: entries(41, 42, 3) }, SYNC);
-    await receiver.store.save({ state: stateUpTo(40, 42, 3) }, SYNC);
-    const found = await crashReceiver();
+    await receiver.store.save({ entries: entries(41, 42, 3) });
+    await receiver.store.save({ state: stateUpTo(40, 42, 3) });
+    const found = await crashReceiver(Infinity);
     expect(found.entries).toEqual(entries(41, 42, 3));
     expect(found.state.revisions.length).toBe(42);
   });
@@ -143,34 +139,32 @@ describe('snapshot transfer between stores', () => {
     const found = await crashReceiver(1000);
     expect(found.state).toEqual(before);
     expect(found.entries).toEqual(entries(1, 9, 1));
-    expect(await recordsByGeneration()).toEqual([6, 0, 0, 0]);
+    expect(recordsByGeneration()).toEqual([6, 0, 0, 0]);
   });
 
   test('the old state is deleted in the background after the installation', async () => {
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
-    let counts = await recordsByGeneration();
-    for (let turn = 0; turn < 1000 && counts[0] !== 0; turn += 1) counts = await recordsByGeneration();
-    expect(counts).toEqual([0, 43, 0, 0]);
+    await new Promise(setImmediate);
+    expect(recordsByGeneration()).toEqual([0, 43, 0, 0]);
   });
 
   test('the next startup deletes the replaced state if shutdown interrupted its deletion', async () => {
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
     await receiver.store.close();
-    receiver.engine = new MemoryEngine(receiver.engine.disk);
-    receiver.store = await openStore(receiver.engine, { identityFile: receiver.identityFile, memberId: 2n });
+    receiver.store = await openStore(receiver.disk.mount(), { identityFile: receiver.identityFile, memberId: 2n });
     await receiver.store.load();
-    expect(await recordsByGeneration()).toEqual([0, 43, 0, 0]);
+    expect(recordsByGeneration()).toEqual([0, 43, 0, 0]);
   });
 
   test('a snapshot is unaffected by concurrent writes, compactions and log trims', async () => {
     const before = await dumpState(await sender.store.openState());
     const reader = await sender.store.openSnapshot();
     const chunks = [await reader.nextChunk()];
-    await sender.store.save({ entries: entries(41, 45, 3), state: stateUpTo(40, 45, 3) }, SYNC);
+    await sender.store.save({ entries: entries(41, 45, 3), state: stateUpTo(40, 45, 3) });
     const gone = { kind: 'deleteRevision', revision: { main: 2, sub: 0 } } as const;
-    await sender.store.save({ maintenance: [{ kind: 'compacted', revision: 9 }, gone], trimTo: meta(40, 3) }, SYNC);
+    await sender.store.save({ maintenance: [{ kind: 'compacted', revision: 9 }, gone], trimTo: meta(40, 3) });
     for (let chunk = await reader.nextChunk(); chunk !== undefined; chunk = await reader.nextChunk())
       chunks.push(chunk);
     await reader.close();
@@ -183,7 +177,7 @@ describe('snapshot transfer between stores', () => {
   test('chunks stay near their target size, and one record may exceed it', async () => {
     const values = [1, 200_000, 200_000, 600_000, 1, 200_000].map((length) => 'v'.repeat(length));
     const writes = values.map((value, i) => putRevision(42 + i, 0, `large${i}`, value));
-    await sender.store.save({ entries: entries(41, 46, 3), state: { writes, applied: applied(46, 3, 47) } }, SYNC);
+    await sender.store.save({ entries: entries(41, 46, 3), state: { writes, applied: applied(46, 3, 47) } });
     const chunks = await allChunks(sender.store);
     expect(chunks.length).toBeGreaterThan(4);
     const recordMax = 600_100;
@@ -196,7 +190,7 @@ describe('snapshot transfer between stores', () => {
 
   test('includes the compacted revision', async () => {
     const gone = [2, 3, 4].map((main) => ({ kind: 'deleteRevision', revision: { main, sub: 0 } }) as const);
-    await sender.store.save({ maintenance: [{ kind: 'compacted', revision: 10 }, ...gone] }, SYNC);
+    await sender.store.save({ maintenance: [{ kind: 'compacted', revision: 10 }, ...gone] });
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
     const state = await dumpState(await receiver.store.openState());
@@ -230,7 +224,7 @@ describe('snapshot receiver lifecycle', () => {
       expect((await failureOf(receiver.store.installSnapshot(meta(40, 3), hard(3, 40)))).name).toBe('InvariantError');
     }
     await crashReceiver(1000);
-    expect(await recordsByGeneration()).toEqual([6, 0, 0, 0]);
+    expect(recordsByGeneration()).toEqual([6, 0, 0, 0]);
   });
 
   test('a snapshot is rejected before any write if the disk is full, and a retry succeeds once there is space', async () => {
@@ -241,13 +235,13 @@ describe('snapshot receiver lifecycle', () => {
     };
     await receiver.store.close();
     const { identityFile } = receiver;
-    receiver.engine = receiver.engine.crash();
-    receiver.store = await openStore(receiver.engine, { identityFile, memberId: 2n, roomForSnapshot: room });
+    receiver.disk = receiver.disk.crash();
+    receiver.store = await openStore(receiver.disk.mount(), { identityFile, memberId: 2n, roomForSnapshot: room });
     await receiver.store.load();
-    const before = await recordsByGeneration();
+    const before = recordsByGeneration();
     const chunks = await allChunks(sender.store);
     expect(await failureOf(receive(chunks))).toBe(refusal);
-    expect(await recordsByGeneration()).toEqual(before);
+    expect(recordsByGeneration()).toEqual(before);
     await receive(chunks);
     expect(spaceChecks.slice(0, 2)).toEqual([0, 0]);
   });
@@ -270,7 +264,7 @@ describe('snapshot receiver lifecycle', () => {
   test('installSnapshot rejects a snapshot that is not ahead of the applied index', async () => {
     await receive(await allChunks(sender.store));
     const more = { hardState: hard(3, 40), entries: entries(10, 40, 3), state: stateUpTo(3, 40, 3) };
-    await receiver.store.save(more, SYNC);
+    await receiver.store.save(more);
     const failure = await failureOf(receiver.store.installSnapshot(meta(40, 3), hard(3, 40)));
     expect(failure.message).toContain('must not move the applied point back');
     expect((await crashReceiver()).entries.length).toBe(40);
@@ -287,7 +281,7 @@ describe('snapshot receiver lifecycle', () => {
   test('several snapshots can be installed in a row', async () => {
     for (let round = 1; round <= 3; round += 1) {
       const last = 40 + round;
-      await sender.store.save({ entries: entries(last, last, 3), state: stateUpTo(last - 1, last, 3) }, SYNC);
+      await sender.store.save({ entries: entries(last, last, 3), state: stateUpTo(last - 1, last, 3) });
       await receive(await allChunks(sender.store));
       await receiver.store.installSnapshot(meta(last, 3), hard(3, last));
     }
@@ -405,19 +399,10 @@ describe('snapshot stream validation', () => {
 });
 
 test('reading a snapshot fails on the sender if a stored record is corrupt', async () => {
-  const key = await someStateKey(sender.engine);
-  await sender.engine.write([{ type: 'put', key, value: Buffer.from('damaged') }], NO_SYNC);
+  const key = recordsOf(sender, 1)[10] ?? expect.unreachable();
+  sender.disk.tamper([{ type: 'put', key, value: Buffer.from('damaged') }]);
   expect((await failureOf(allChunks(sender.store))).name).toBe('StorageCorruptionError');
 });
-
-async function someStateKey(engine: MemoryEngine): Promise<Buffer> {
-  const iterator = engine.iterate(stateRange(1));
-  const pairs = await iterator.next(20);
-  await iterator.close();
-  const pair = pairs[10];
-  if (pair === undefined) throw new Error('the state is too small');
-  return pair[0];
-}
 
 async function threeChunks(): Promise<readonly [Buffer, Buffer, Buffer]> {
   const [header, records, trailer, ...rest] = await allChunks(sender.store);
