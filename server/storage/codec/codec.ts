@@ -5,7 +5,6 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import type * as raftProto from '../../../proto/gen/quorate/internal/raft.ts';
 import * as storageProto from '../../../proto/gen/quorate/internal/storage.ts';
-import { safeInteger } from '../../lib/integers.ts';
 import { ReusedWriter } from '../../lib/reused-writer.ts';
 import type { ConfState, HardState, LogIndex, SnapshotMeta } from '../../raft/types.ts';
 import type { LeaseInfo, MemberRecord } from '../../state/model/result.ts';
@@ -60,7 +59,7 @@ export function hardStateMessage({ term, vote, commit }: HardState): raftProto.H
 }
 
 export function hardStateFrom({ term, vote, commit }: raftProto.HardState): HardState {
-  return { term: safeInteger(term), vote, commit: safeInteger(commit) };
+  return { term: safe(term), vote, commit: safe(commit) };
 }
 
 export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: StateMark = UNMARKED): Uint8Array {
@@ -80,10 +79,10 @@ export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: State
 export function decodeApplied(payload: Buffer): AppliedPoint {
   const { index, term, conf, revision, level } = storageProto.AppliedPoint.decode(payload);
   return {
-    index: safeInteger(index),
-    term: safeInteger(term),
+    index: safe(index),
+    term: safe(term),
     conf: confFrom(conf),
-    revision: safeInteger(revision),
+    revision: safe(revision),
     level,
   };
 }
@@ -91,7 +90,7 @@ export function decodeApplied(payload: Buffer): AppliedPoint {
 /** Decodes the state's hash and the index at which it diverged, if any, from the record of the last applied entry. */
 export function decodeMark(payload: Buffer): StateMark {
   const { sum, refutedIndex } = storageProto.AppliedPoint.decode(payload);
-  return { sum: sum && stateHashFrom(sum), divergedIndex: safeInteger(refutedIndex) };
+  return { sum: sum && stateHashFrom(sum), divergedIndex: safe(refutedIndex) };
 }
 
 /** Converts a state hash to the protobuf message that is both stored and sent to peers. */
@@ -100,7 +99,7 @@ export function stateHashMessage({ origin, sum }: StateHash): storageProto.State
 }
 
 export function stateHashFrom({ origin, sum }: storageProto.StateSum): StateHash {
-  return { origin: safeInteger(origin), sum };
+  return { origin: safe(origin), sum };
 }
 
 export function encodeMember(member: MemberRecord): Uint8Array {
@@ -140,13 +139,13 @@ export function decodeLease(payload: Buffer): LeaseInfo {
     storageProto.StoredLease.decode(payload);
   const lease = {
     id,
-    ttlMs: safeInteger(ttlMs),
-    remainingMs: safeInteger(remainingMs),
-    grantedIndex: safeInteger(grantedIndex),
+    ttlMs: safe(ttlMs),
+    remainingMs: safe(remainingMs),
+    grantedIndex: safe(grantedIndex),
     ...outageGraceOf({ outageGraceMs }),
   };
   if (client !== '') return { ...lease, client };
-  return owner === 0n ? lease : { ...lease, owner: safeInteger(owner) };
+  return owner === 0n ? lease : { ...lease, owner: safe(owner) };
 }
 
 /** Encodes a record that consists of one integer, such as the compacted revision. */
@@ -155,7 +154,7 @@ export function encodeNumber(value: number): Uint8Array {
 }
 
 export function decodeNumber(payload: Buffer): number {
-  return safeInteger(payload.readBigUInt64BE(0));
+  return safe(payload.readBigUInt64BE(0));
 }
 
 export function encodeSnapshotHeader({ formatVersion, clusterId, meta, revision }: SnapshotHeader): Uint8Array {
@@ -165,7 +164,7 @@ export function encodeSnapshotHeader({ formatVersion, clusterId, meta, revision 
 
 export function decodeSnapshotHeader(payload: Buffer): SnapshotHeader {
   const { formatVersion, clusterId, meta, revision } = storageProto.SnapshotHeader.decode(payload);
-  return { formatVersion, clusterId, meta: snapshotMetaFrom(meta), revision: safeInteger(revision) };
+  return { formatVersion, clusterId, meta: snapshotMetaFrom(meta), revision: safe(revision) };
 }
 
 export function encodeSnapshotTrailer({ records, bytes, crc }: SnapshotTrailer): Uint8Array {
@@ -174,8 +173,8 @@ export function encodeSnapshotTrailer({ records, bytes, crc }: SnapshotTrailer):
 
 export function decodeSnapshotTrailer(payload: Buffer): SnapshotTrailer {
   return {
-    records: safeInteger(payload.readBigUInt64BE(0)),
-    bytes: safeInteger(payload.readBigUInt64BE(8)),
+    records: safe(payload.readBigUInt64BE(0)),
+    bytes: safe(payload.readBigUInt64BE(8)),
     crc: payload.readUInt32BE(16),
   };
 }
@@ -187,7 +186,7 @@ export function snapshotMetaMessage({ term, index, conf }: SnapshotMeta): raftPr
 
 export function snapshotMetaFrom(message: raftProto.SnapshotMeta | undefined): SnapshotMeta {
   if (message === undefined) throw new RangeError('the snapshot point is missing');
-  return { term: safeInteger(message.term), index: safeInteger(message.index), conf: confFrom(message.conf) };
+  return { term: safe(message.term), index: safe(message.index), conf: confFrom(message.conf) };
 }
 
 export function confMessage({ voters, learners }: ConfState): raftProto.ConfState {
@@ -209,4 +208,10 @@ function uint64(value: bigint): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   bytes.writeBigUInt64BE(value);
   return bytes;
+}
+
+/** Converts an index, term or revision to a number. Throws RangeError unless it is a non-negative safe integer. */
+function safe(value: bigint): number {
+  if (value < 0n || value > BigInt(Number.MAX_SAFE_INTEGER)) throw new RangeError(`${value} is not a safe integer`);
+  return Number(value);
 }
