@@ -33,11 +33,10 @@ export function positionAfter(before: LogPosition, batch: LogBatch): LogPosition
   assert(firstIndex <= keptIndex + 1, 'entries leave a gap in the log', { firstIndex, keptIndex });
   const fixedIndex = Math.max(startIndex, before.hardState.commit);
   assert(firstIndex > fixedIndex, 'a batch would replace committed entries', { firstIndex, fixedIndex });
-  for (const [offset, { index, term }] of entries.entries())
-    assert(index === firstIndex + offset && term <= hardState.term, 'an entry has a wrong index or term', {
-      index,
-      term,
-    });
+  for (const [offset, { index, term }] of entries.entries()) {
+    const isTermInOrder = term >= (entries[Math.max(0, offset - 1)]?.term ?? 0) && term <= hardState.term;
+    assert(index === firstIndex + offset && isTermInOrder, 'an entry has a wrong index or term', { index, term });
+  }
   const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
   assert(bytes <= engineLimits.batchBytesMax, 'a batch is too large', { bytes, limit: engineLimits.batchBytesMax });
   const lastIndex = firstIndex + entries.length - 1;
