@@ -91,7 +91,7 @@ export class RaftNode implements PeerReceiver {
     this.#raft = raft;
     const saved = (batch: SavedBatch): void => this.#guard(() => this.#saved(batch));
     const failed = (error: unknown): void => this.#stopFor(diskFailure(error));
-    const saveQueue = new SaveQueue(store, loaded, { saved, failed }, heap?.budget ?? USUAL_BUDGET);
+    const saveQueue = new SaveQueue(store, loaded, { saved, failed }, heap?.budget ?? USUAL_BUDGET, tickMs(options));
     this.#saveQueue = saveQueue;
     this.#scheduler = new Scheduler(clock, saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command, origin?: Origin): Buffer =>

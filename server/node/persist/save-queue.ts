@@ -60,6 +60,8 @@ export class SaveQueue {
   readonly #store: SaveStore;
   readonly #events: SaveQueueEvents;
   readonly #budget: MemoryBudget;
+  /** An idle node calls `flush` only on ticks, so a lazy write is due one tick before its limit. */
+  readonly #lazyMs: number;
   #pending = emptyBatch();
   #inFlight: Promise<void> | undefined;
   #isSyncInFlight = false;
@@ -79,7 +81,9 @@ export class SaveQueue {
     start: { hardState: HardState; applied: AppliedPoint },
     events: SaveQueueEvents,
     budget = USUAL_BUDGET,
+    tickMs = 0,
   ) {
+    this.#lazyMs = LIMITS.lazyWriteMs - tickMs;
     this.#budget = budget;
     this.#store = store;
     this.#events = events;
@@ -184,7 +188,7 @@ export class SaveQueue {
   /** Whether `flush` would act now: start a write, or start the delay for non-urgent writes. */
   isDue(now: number): boolean {
     if (this.#inFlight !== undefined || this.#hasFailed || !this.#hasWork) return false;
-    return this.#lazySince === undefined || now - this.#lazySince >= LIMITS.lazyWriteMs || this.#isUrgent;
+    return this.#lazySince === undefined || now - this.#lazySince >= this.#lazyMs || this.#isUrgent;
   }
 
   /**
@@ -195,7 +199,7 @@ export class SaveQueue {
     if (!this.isDue(now)) return;
     if (!this.#isUrgent) {
       this.#lazySince ??= now;
-      if (now - this.#lazySince < LIMITS.lazyWriteMs) return;
+      if (now - this.#lazySince < this.#lazyMs) return;
     }
     this.#lazySince = undefined;
     this.#isDemanded = false;
