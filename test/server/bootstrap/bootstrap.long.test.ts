@@ -346,11 +346,7 @@ it('a member that crashed while joining tries to join again, and does not bootst
     'initial-cluster-state': 'existing',
   });
   const file = new MemoryIdentityFile();
-  const joined = {    clusterId: CLUSTER,
-    memberId: 7n,
-    bootstrapDisks: new Map(),
-    isAlone: false,
-  } as const;
+  const joined = { clusterId: CLUSTER, memberId: 7n, bootstrapDisks: new Map(), isAlone: false } as const;
   await writeIdentity(file, { ...joined, phase: 'creating' });
   const starting = bootstrapOrJoin(config, file, {
     peerPort: new StartupPeerPort(),

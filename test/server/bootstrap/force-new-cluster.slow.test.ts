@@ -94,16 +94,24 @@ describe('--force-new-cluster', () => {
     expect(forcedState(machine, [], nowMs).revision).toBe(expected);
   });
 
-  it.each([['flush', 0], ['flush', Infinity], ['append', 0], ['appended', 0]] as const)('raises the tokens once if the flag stays on after a crash at the step %s that keeps %d batches', async (step, kept) => {
-    const restart = await createMember();
-    const first = await restart();
-    first.disk.failNext(step, new EngineError('IO', 'power cut'));
-    await expect(first.force()).rejects.toThrow('power cut');
-    await (await restart(kept)).force();
-    await (await restart()).force();
-    const { machine, loaded } = await restart();
-    expect(machine.grants.clock.lastToken).toBe(numberAt(NOW_MS));
-    expect(machine.grants.find('a')).toMatchObject({ token: 1 });
-    expect(loaded).toMatchObject({ entries: [], logStart: { index: 4, conf: { voters: [MEMBER] } } });
-  });
+  it.each([
+    ['flush', 0],
+    ['flush', Infinity],
+    ['append', 0],
+    ['appended', 0],
+  ] as const)(
+    'raises the tokens once if the flag stays on after a crash at the step %s that keeps %d batches',
+    async (step, kept) => {
+      const restart = await createMember();
+      const first = await restart();
+      first.disk.failNext(step, new EngineError('IO', 'power cut'));
+      await expect(first.force()).rejects.toThrow('power cut');
+      await (await restart(kept)).force();
+      await (await restart()).force();
+      const { machine, loaded } = await restart();
+      expect(machine.grants.clock.lastToken).toBe(numberAt(NOW_MS));
+      expect(machine.grants.find('a')).toMatchObject({ token: 1 });
+      expect(loaded).toMatchObject({ entries: [], logStart: { index: 4, conf: { voters: [MEMBER] } } });
+    },
+  );
 });

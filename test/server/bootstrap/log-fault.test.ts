@@ -64,6 +64,6 @@ it.each(['handOver', 'stop'])('a member records a log fault that it finds in the
     clock: systemClock,
     logger: silentLogger,
   };
-  await supervise(services as never, { identityFile, corruption: never } as never, context as never).stop();
+  await supervise(services as never, { identityFile, failure: never } as never, context as never).stop();
   expect(await readIdentity(identityFile)).toMatchObject({ logFault: 'lostEntries' });
 });

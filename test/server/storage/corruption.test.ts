@@ -73,7 +73,12 @@ describe('the comparison of the state with the log at startup', () => {
     const old = disk.copy();
     const store = await openStore(disk.mount(), { identityFile });
     await store.load();
-    await store.save({ hardState: hard(2, 12), entries: entries(10, 12, 2), state: stateUpTo(6, 12, 2), trimTo: meta(7, 2) });
+    await store.save({
+      hardState: hard(2, 12),
+      entries: entries(10, 12, 2),
+      state: stateUpTo(6, 12, 2),
+      trimTo: meta(7, 2),
+    });
     await store.close();
     return old;
   }
@@ -81,13 +86,19 @@ describe('the comparison of the state with the log at startup', () => {
   test("rejects an old copy of the state that ends before the log's start", async () => {
     const old = await advance();
     const failure = await failureOf(find(new CrashDisk(undefined, old.table, disk.files)));
-    expect(failure).toMatchObject({ name: 'StorageCorruptionError', message: 'the state is at index 6, but the log begins after 7' });
+    expect(failure).toMatchObject({
+      name: 'StorageCorruptionError',
+      message: 'the state is at index 6, but the log begins after 7',
+    });
   });
 
   test('rejects an old copy of the log that ends before the state', async () => {
     const old = await advance();
     const failure = await failureOf(find(new CrashDisk(undefined, disk.table, old.files)));
-    expect(failure).toMatchObject({ name: 'StorageCorruptionError', message: 'the state is at index 12, but the log ends at 9' });
+    expect(failure).toMatchObject({
+      name: 'StorageCorruptionError',
+      message: 'the state is at index 12, but the log ends at 9',
+    });
   });
 
   test.each([

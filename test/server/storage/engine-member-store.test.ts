@@ -244,13 +244,12 @@ describe('the on-disk store of the state machine', () => {
 
   test('scanRevisions reads a point-in-time view up to the given revision', async () => {
     const scan = await store.scanRevisions(3);
-    await store.save(
-      {
-        maintenance: [
-          { kind: 'compacted', revision: 3 },
-          { kind: 'deleteRevision', revision: { main: 2, sub: 0 } },
-        ],
-      });
+    await store.save({
+      maintenance: [
+        { kind: 'compacted', revision: 3 },
+        { kind: 'deleteRevision', revision: { main: 2, sub: 0 } },
+      ],
+    });
     const before = await dumpState(scan, 1);
     expect(before.revisions.map(({ revision }) => revision.main)).toEqual([2, 3, 3]);
     const after = await dumpState(await store.scanRevisions(3));

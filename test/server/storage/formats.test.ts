@@ -16,8 +16,7 @@ beforeEach(() => {
   identityFile = new MemoryIdentityFile();
 });
 
-const open = (options: OpenOptions = {}): Promise<MemberStore> =>
-  openStore(disk.mount(), { identityFile, ...options });
+const open = (options: OpenOptions = {}): Promise<MemberStore> => openStore(disk.mount(), { identityFile, ...options });
 
 /** Applies the next entry, at `level`. */
 async function storeAt(level: number): Promise<void> {
@@ -56,7 +55,9 @@ test('the log has a new feature level before the engine gets the first state tha
   await store.load();
   await store.save({ hardState: hard(1, 1), entries: entries(1, 1, 1) });
   const levels: number[] = [];
-  disk.onStep = async (step) => void (step === 'write' && levels.push((await stored()).level));
+  disk.onStep = async (step) => {
+    if (step === 'write') levels.push((await stored()).level);
+  };
   await store.save({ state: { writes: [], applied: { ...applied(1, 1, 1), level: 1 } } });
   expect(levels).toEqual([1]);
 });

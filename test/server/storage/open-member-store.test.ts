@@ -22,7 +22,8 @@ beforeEach(async () => {
 });
 
 async function refusal(options: OpenOptions = {}): Promise<Error> {
-  const content = () => [...disk.table.entries('\0', '\xff'), ...disk.files].map(([name, bytes]) => [name, bytes.toString('latin1')]);
+  const content = () =>
+    [...disk.table.entries('\0', '\xff'), ...disk.files].map(([name, bytes]) => [name, bytes.toString('latin1')]);
   const before = content();
   const failure = await failureOf(openStore(disk.mount(), { identityFile, ...options }));
   expect(content()).toEqual(before);
@@ -48,9 +49,19 @@ test('a member that restarts right after bootstrap keeps its stored member ID, e
   const options = { identityFile: new MemoryIdentityFile(), name: 'me' };
   const named = { id: MEMBER, name: 'a.test:2', peerUrls: ['http://a.test:2'], clientUrls: [] };
   const bootstrap = { conf: CONF, members: [named] };
-  const first = await openMemberStore({ ...options, ...disk.mount(), identity: { clusterId: CLUSTER, memberId: MEMBER }, bootstrap });
+  const first = await openMemberStore({
+    ...options,
+    ...disk.mount(),
+    identity: { clusterId: CLUSTER, memberId: MEMBER },
+    bootstrap,
+  });
   await first.close();
-  const next = await openMemberStore({ ...options, ...disk.mount(), identity: { clusterId: 1n, memberId: 2n }, bootstrap });
+  const next = await openMemberStore({
+    ...options,
+    ...disk.mount(),
+    identity: { clusterId: 1n, memberId: 2n },
+    bootstrap,
+  });
   expect((await next.load()).memberId).toBe(MEMBER);
   await next.close();
 });
@@ -64,10 +75,13 @@ test('openMemberStore rejects an existing database whose identity.json (cluster 
   expect(await refusal({ identityFile: new MemoryIdentityFile() })).toMatchObject({ code: 'IDENTITY_MISSING' });
 });
 
-test.each(['log', 'state'])('openMemberStore rejects a %s that is all that remains of a data directory', async (part) => {
-  disk = part === 'log' ? new CrashDisk(undefined, undefined, disk.files) : new CrashDisk(undefined, disk.table);
-  expect(await refusal({ identityFile: new MemoryIdentityFile() })).toMatchObject({ code: 'IDENTITY_MISSING' });
-});
+test.each(['log', 'state'])(
+  'openMemberStore rejects a %s that is all that remains of a data directory',
+  async (part) => {
+    disk = part === 'log' ? new CrashDisk(undefined, undefined, disk.files) : new CrashDisk(undefined, disk.table);
+    expect(await refusal({ identityFile: new MemoryIdentityFile() })).toMatchObject({ code: 'IDENTITY_MISSING' });
+  },
+);
 
 test('openMemberStore rejects an identity file that does not match the database', async () => {
   const text = (await identityFile.read())?.replace(CLUSTER.toString(16), 'bad');
@@ -86,7 +100,10 @@ describe('openMemberStore reports corruption', () => {
 
   test('if the log is missing', async () => {
     disk.files.clear();
-    expect(await refusal()).toMatchObject({ name: 'StorageCorruptionError', message: 'memory has no segment of the log' });
+    expect(await refusal()).toMatchObject({
+      name: 'StorageCorruptionError',
+      message: 'memory has no segment of the log',
+    });
   });
 
   test('if the applied point is missing', async () => {
@@ -120,10 +137,13 @@ test('openMemberStore fails with LOCKED while the store is open elsewhere', asyn
   await running.close();
 });
 
-test.each(['write', 'flush', 'append'] as const)('openMemberStore fails and closes the engine if the first %s fails', async (step) => {
-  disk = new CrashDisk();
-  disk.failNext(step, new EngineError('IO', 'the disk is gone'));
-  const failing = disk.mount();
-  expect(await failureOf(openStore(failing))).toMatchObject({ name: 'EngineError', code: 'IO' });
-  expect(await failureOf(failing.engine.get(Buffer.from('k')))).toMatchObject({ code: 'CLOSED' });
-});
+test.each(['write', 'flush', 'append'] as const)(
+  'openMemberStore fails and closes the engine if the first %s fails',
+  async (step) => {
+    disk = new CrashDisk();
+    disk.failNext(step, new EngineError('IO', 'the disk is gone'));
+    const failing = disk.mount();
+    expect(await failureOf(openStore(failing))).toMatchObject({ name: 'EngineError', code: 'IO' });
+    expect(await failureOf(failing.engine.get(Buffer.from('k')))).toMatchObject({ code: 'CLOSED' });
+  },
+);

@@ -12,9 +12,7 @@ it('compactInParts splits an engine compaction into key ranges of equal data siz
     ...Array.from({ length: 9_000 }, (_, at) => 1e14 + at),
   ];
   const keyOf = (number: number): Buffer => Buffer.from(String(number).padStart(16, '0'));
-  await engine.write(
-    numbers.map((number): EngineOp => ({ type: 'put', key: keyOf(number), value: Buffer.alloc(84) })),
-  );
+  await engine.write(numbers.map((number): EngineOp => ({ type: 'put', key: keyOf(number), value: Buffer.alloc(84) })));
   const range = { gte: keyOf(0), lt: keyOf(9e15) };
   const compacted = vi.spyOn(engine, 'compactRange');
   await compactInParts(engine, range, 200_000);

@@ -164,7 +164,7 @@ it('a backup from memory fails if a snapshot replaces the state', async () => {
   cluster.isolate(node.id);
   for (let count = 0; count < 30; count += 1) await cluster.run(leader.kv.put(put('k', 'v')));
   await cluster.clock.advance(3_000);
-  leader.node.trimTail();
+  await cluster.run(leader.node.trimTail());
   await cluster.clock.advance(1_000);
   cluster.heal();
   await cluster.until(() => node.machine !== machine);

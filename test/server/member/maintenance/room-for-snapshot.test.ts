@@ -26,7 +26,7 @@ async function largestStore({
     members: Array.from({ length: memberCount }, (_, index) => member(index + 1)),
   });
   const done = async (): Promise<void> => undefined;
-  const log = { status: () => ({ logBytes: 0 }), trimTail: done, written: done };
+  const log = { status: () => ({ logBytes: 0 }), trimTail: done };
   const node = { id: 1n, leader, isServing: true, machine, ...log } as never;
   const disk = async () => ({ size, free: size - machine.bytes });
   const space = new Space({ node, quotaBytes: 0, disk, store: { reclaim: done } });

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { HeapAccount } from '../../../../server/lib/heap-account.ts';
 import { Space } from '../../../../server/member/maintenance/space.ts';
 import { NO_SIZE } from '../../../../server/state/mvcc/store-size.ts';
@@ -9,7 +9,7 @@ const MIB = 1024 * 1024;
 function spaceWith(bytes: number, quotaBytes = 0) {
   const disk = { free: 10_000 * MIB - bytes, size: 10_000 * MIB };
   const machine = { bytes, hasCompactionWork: false, members: () => [], stuckHistory: NO_SIZE };
-  const node = { machine, status: () => ({ logBytes: 0 }), trimTail: () => undefined, written: async () => undefined };
+  const node = { machine, status: () => ({ logBytes: 0 }), trimTail: async () => undefined };
   const store = {
     async reclaim() {
       disk.free = disk.size - machine.bytes;
@@ -31,6 +31,35 @@ it('the free-space check fails on a full disk, and passes again once many small 
     await runChecks();
   }
   expect(machine.bytes).toBe(7_800 * MIB);
+});
+
+it.each([
+  { freeMib: 14.5, logHeadroomBytes: 4 * MIB, isFull: false },
+  { freeMib: 13.5, logHeadroomBytes: 4 * MIB, isFull: true },
+  { freeMib: 13.5, logHeadroomBytes: 0, isFull: false },
+])('a disk is full unless it has room for a flush and the next segments of the log: %o', async (row) => {
+  const machine = { bytes: 8 * MIB, hasCompactionWork: false, stuckHistory: NO_SIZE };
+  const node = { id: 1n, leader: 2n, machine, status: () => ({ logBytes: 2 * MIB }), trimTail: async () => undefined };
+  const disk = async () => ({ free: row.freeMib * MIB, size: 64 * MIB });
+  const store = { reclaim: async () => undefined };
+  const space = new Space({ node: node as never, quotaBytes: 0, disk, store, logHeadroomBytes: row.logHeadroomBytes });
+  for (let checks = 0; checks < 2; checks += 1) await space.check();
+  expect(space.isDiskFull).toBe(row.isFull);
+  expect(space.describe()).toMatchObject({ neededBytes: 10 * MIB + row.logHeadroomBytes });
+});
+
+it('the store reclaims space only after it has received the trim of the log', async () => {
+  const trim = Promise.withResolvers<void>();
+  const machine = { bytes: 8 * MIB, hasCompactionWork: false, stuckHistory: NO_SIZE };
+  const node = { id: 1n, leader: 2n, machine, status: () => ({ logBytes: 0 }), trimTail: () => trim.promise };
+  const store = { reclaim: vi.fn<() => Promise<void>>(async () => undefined) };
+  const disk = async () => ({ free: MIB, size: 64 * MIB });
+  await new Space({ node: node as never, quotaBytes: 0, disk, store }).check();
+  await new Promise(setImmediate);
+  expect(store.reclaim).not.toHaveBeenCalled();
+  trim.resolve();
+  await new Promise(setImmediate);
+  expect(store.reclaim).toHaveBeenCalledOnce();
 });
 
 it('the free-space check fails above the storage quota, and passes again once usage is well below the quota', async () => {

@@ -36,7 +36,11 @@ async function readsBack<T>(
 describe('the storage codec', () => {
   test('round-trips Raft hard states', async () => {
     const hardState = fc.record({ term: number, vote: fc.oneof(fc.constant(0n), id), commit: number });
-    await readsBack(hardState, (value) => HardState.encode(codec.hardStateMessage(value)).finish(), (bytes) => codec.hardStateFrom(HardState.decode(bytes)));
+    await readsBack(
+      hardState,
+      (value) => HardState.encode(codec.hardStateMessage(value)).finish(),
+      (bytes) => codec.hardStateFrom(HardState.decode(bytes)),
+    );
   });
   test('round-trips applied index records', async () => {
     const point = fc.record({ index: number, term: number, conf, revision: number, level: fc.nat() });

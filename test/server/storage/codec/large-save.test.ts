@@ -50,9 +50,7 @@ it('a large save to disk completes before later saves, and a read waits for all 
   const ended: string[] = [];
   const saves = [
     store.save({ state: { writes: LARGE, applied: applied(1, 1, 2) } }).then(() => ended.push('large')),
-    store
-      .save({ state: { writes: [putRevision(3)], applied: applied(2, 1, 3) } })
-      .then(() => ended.push('next')),
+    store.save({ state: { writes: [putRevision(3)], applied: applied(2, 1, 3) } }).then(() => ended.push('next')),
     store.save({ state: { writes: [putRevision(4)], applied: applied(3, 1, 4) } }).then(() => ended.push('last')),
   ];
   const state = await dumpState(await store.openState(), 1_000);

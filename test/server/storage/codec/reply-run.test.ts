@@ -30,8 +30,11 @@ async function saved(steps: readonly (typeof step extends fc.Arbitrary<infer Ste
   const save = async (): Promise<void> => {
     index += 1;
     const point = applied(index, 1, revision);
-    await store.save(
-      { hardState: hard(1, index), entries: entries(index, index, 1), state: { writes, applied: point } });
+    await store.save({
+      hardState: hard(1, index),
+      entries: entries(index, index, 1),
+      state: { writes, applied: point },
+    });
     writes = [];
   };
   const next = [1, 1];

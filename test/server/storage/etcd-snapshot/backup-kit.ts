@@ -55,7 +55,11 @@ export async function restoredFrom(
   const restored = await restoreMember({
     backup,
     newDisk: () => disk.mount(),
-    refuseLocked: () => Promise.resolve(),
+    async refuseLocked() {
+      const engine = disk.newEngine();
+      await engine.open();
+      await engine.close();
+    },
     identityFile,
     identity: { clusterId: CLUSTER, memberId: MEMBER },
     members: MEMBERS,

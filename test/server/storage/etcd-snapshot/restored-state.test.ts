@@ -2,7 +2,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { StateMachine } from '../../../../server/state/state-machine.ts';
 import { compactedSubkey, stateKey, stateTable, tableOf } from '../../../../server/storage/codec/keys.ts';
-import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.ts';
 import { MemoryBinding } from '../../../../server/storage/engine/memory-engine.ts';
 import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.ts';
 import type { LeafElement } from '../../../../server/storage/etcd-snapshot/bolt-page.ts';
@@ -16,6 +15,7 @@ import { appliedElement, ownElement } from '../../../../server/storage/etcd-snap
 import { RESTORED_RECORDS_MAX } from '../../../../server/storage/etcd-snapshot/restored-state.ts';
 import { range } from '../../state/commands.ts';
 import { applied, kv } from '../member-kit.ts';
+import { CrashDisk } from '../crash-disk.ts';
 import { backupOf, restoredFrom } from './backup-kit.ts';
 
 const put = (main: number, key: string): LeafElement =>
@@ -64,9 +64,16 @@ it('restore writes metadata after the keys, so that no SSTable has a key range t
   const lease = leaseElement({ id: 5n, ttlMs: 60_000, remainingMs: 60_000, grantedIndex: 3 });
   const backup = await backupOf({ key: [put(2, 'a'), put(3, 'b')], lease: [lease], meta: compacted(1) });
   const write = vi.spyOn(MemoryBinding.prototype, 'write');
-  await restoredFrom(backup, { bumpRevision: 0 });
-  const [state = [], head = []] = write.mock.calls.map(([ops]) => ops.map(({ key }) => key));
+  const batchesAtFlush: number[] = [];
+  const disk = new CrashDisk((step) => {
+    if (step === 'flush') batchesAtFlush.push(disk.unflushedBatches);
+  });
+  await restoredFrom(backup, { bumpRevision: 0, disk });
+  const batches = write.mock.calls.map(([ops]) => ops.map(({ key }) => key));
   write.mockRestore();
+  const [stateBatches = 0] = batchesAtFlush;
+  const state = batches.slice(0, stateBatches).flat();
+  const head = batches[stateBatches];
   const tables = state.map(tableOf);
   expect(tables.slice(0, 3)).toEqual([stateTable.revision, stateTable.revision, stateTable.lease]);
   expect(Math.min(...tables)).toBe(stateTable.revision);
@@ -175,7 +182,7 @@ it('a concurrent second restore into the same directory fails with LOCKED', asyn
     second ??= restoredFrom(backup, { disk, identityFile, clear }).catch((error: unknown) => error);
     await second;
   };
-  const disk = new MemoryDisk({ beforeWrite });
+  const disk = new CrashDisk(beforeWrite);
   expect(keysOf((await restoredFrom(backup, { disk, identityFile, clear })).machine)).toEqual(['a']);
   expect(await second).toMatchObject({ code: 'LOCKED' });
   expect(clear).toHaveBeenCalledTimes(1);
@@ -183,8 +190,8 @@ it('a concurrent second restore into the same directory fails with LOCKED', asyn
 
 it('a restore fails with IN_USE if another restore overwrites its identity file', async () => {
   const identityFile = new MemoryIdentityFile();
-  const other = { clusterId: 8n, memberId: 9n, engine: 'memory', bootstrapDisks: new Map(), isAlone: false } as const;
-  const disk = new MemoryDisk({ beforeWrite: () => writeIdentity(identityFile, { ...other, phase: 'restoring' }) });
+  const other = { clusterId: 8n, memberId: 9n, bootstrapDisks: new Map(), isAlone: false } as const;
+  const disk = new CrashDisk(() => writeIdentity(identityFile, { ...other, phase: 'restoring' }));
   const restoring = restoredFrom(await backupOf({ key: [put(2, 'a')] }), { disk, identityFile });
   await expect(restoring).rejects.toMatchObject({ code: 'IN_USE' });
   expect(await readIdentity(identityFile)).toMatchObject({ memberId: 9n, phase: 'restoring' });

@@ -101,6 +101,10 @@ export class VirtualFolder {
           this.#durableNames = new Map(this.#names);
           this.#unsynced = [];
         }),
+      findDamage: (name, bytes) =>
+        step('read', () =>
+          this.#names.get(name)?.cached.length === bytes ? undefined : `log/${name} is missing or short`,
+        ),
       openSynced: async (name) => {
         const inode = await open(name);
         const write = async (bytes: Buffer, position: number) => {
@@ -114,7 +118,7 @@ export class VirtualFolder {
           const sectorsEnd = Math.ceil(end / SECTOR_BYTES) * SECTOR_BYTES;
           await step('sync', () => inode.cached.copy(inode.durable, start, start, sectorsEnd));
         };
-        return { write, close };
+        return { write, close, isLost: () => this.#names.get(name) !== inode };
       },
       openCached: async (name) => {
         const inode = await open(name);
