@@ -149,6 +149,17 @@ describe('snapshot transfer between stores', () => {
     expect(recordsByGeneration()).toEqual([0, 43, 0, 0]);
   });
 
+  test('the old state stays until the log has named the new one, however slow that write is', async () => {
+    await receive(await allChunks(sender.store));
+    const held = Promise.withResolvers<void>();
+    receiver.disk.onStep = (step) => (step === 'append' ? held.promise : undefined);
+    const installing = receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
+    await new Promise(setImmediate);
+    expect(recordsByGeneration()).toEqual([6, 43, 0, 0]);
+    held.resolve();
+    await installing;
+  });
+
   test('the next startup deletes the replaced state if shutdown interrupted its deletion', async () => {
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
