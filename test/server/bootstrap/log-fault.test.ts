@@ -11,7 +11,7 @@ import { LostEntriesError, OtherHistoryError } from '../../../server/raft/log.ts
 import { MemoryIdentityFile, readIdentity } from '../../../server/storage/data-dir/identity.ts';
 import { startFailure } from '../../../server/wiring/exit-mapping.ts';
 
-const IDENTITY = JSON.stringify({ formatVersion: 1, clusterId: 'a', memberId: '1', engine: 'memory', phase: 'ready' });
+const IDENTITY = JSON.stringify({ formatVersion: 6, clusterId: 'a', memberId: '1', phase: 'ready' });
 
 it.each([
   [new OtherHistoryError('two leaders in one term', {}), expect.objectContaining({ reason: 'clusterConflict' })],
@@ -64,6 +64,6 @@ it.each(['handOver', 'stop'])('a member records a log fault that it finds in the
     clock: systemClock,
     logger: silentLogger,
   };
-  await supervise(services as never, { identityFile, corruption: never } as never, context as never).stop();
+  await supervise(services as never, { identityFile, failure: never } as never, context as never).stop();
   expect(await readIdentity(identityFile)).toMatchObject({ logFault: 'lostEntries' });
 });
