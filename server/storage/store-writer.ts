@@ -45,6 +45,8 @@ export interface Installation extends StagedSnapshot {
  * because the first log entry after the bootstrap changes no state.
  */
 const BOOTSTRAP_INDEX_MAX = 1;
+/** A record ends once its entries have this size. Encoding it blocks the event loop for about 1.5 ms for each MiB. */
+const RECORD_BYTES = 4 * 1024 * 1024;
 /** The wait before a damaged log is rewritten. It lets `rm -r` delete the other files, instead of racing with it. */
 const SETTLE_MS = 100;
 
@@ -183,7 +185,7 @@ export class StoreWriter {
     else if (trimTo !== undefined) this.#wantedStart = trimTo;
     const metadata = this.#changedMetadata(state?.applied.level ?? 0);
     const isLogged = hardState !== undefined || entries.length > 0 || metadata !== undefined;
-    const appended = isLogged ? this.#append({ hardState, entries, metadata }) : undefined;
+    const appended = isLogged ? this.#appendInRecords({ hardState, entries, metadata }) : undefined;
     try {
       // The state is encoded while the disk writes the record.
       const { generation } = this.metadata;
@@ -222,6 +224,18 @@ export class StoreWriter {
     const raised = atLevel(this.metadata, level);
     if (logStart !== undefined && logStart.index > raised.logStart.index) return { ...raised, logStart };
     return raised === this.metadata ? undefined : raised;
+  }
+
+  /** Splits many entries into several records. A crash between them has the effect of a shorter append from the leader. */
+  #appendInRecords(batch: LogBatch & { readonly entries: readonly Entry[] }): Promise<void> {
+    const { hardState, entries } = batch;
+    let count = 0;
+    for (let bytes = 0; count < entries.length && bytes < RECORD_BYTES; count += 1)
+      bytes += entries[count]?.data.length ?? 0;
+    if (count === entries.length) return this.#append(batch);
+    const { commit } = this.#log.position.hardState;
+    const first = this.#append({ hardState: hardState && { ...hardState, commit }, entries: entries.slice(0, count) });
+    return first.then(() => this.#appendInRecords({ ...batch, entries: entries.slice(count) }));
   }
 
   /** A process that has taken the store over neither expects a later record, nor has read it. */

@@ -5,6 +5,7 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import type * as raftProto from '../../../proto/gen/quorate/internal/raft.ts';
 import * as storageProto from '../../../proto/gen/quorate/internal/storage.ts';
+import { safeInteger } from '../../lib/integers.ts';
 import { ReusedWriter } from '../../lib/reused-writer.ts';
 import type { ConfState, HardState, LogIndex, SnapshotMeta } from '../../raft/types.ts';
 import type { LeaseInfo, MemberRecord } from '../../state/model/result.ts';
@@ -212,6 +213,6 @@ function uint64(value: bigint): Buffer {
 
 /** Converts an index, term or revision to a number. Throws RangeError unless it is a non-negative safe integer. */
 function safe(value: bigint): number {
-  if (value < 0n || value > BigInt(Number.MAX_SAFE_INTEGER)) throw new RangeError(`${value} is not a safe integer`);
-  return Number(value);
+  if (value < 0n) throw new RangeError(`${value} is not a safe integer`);
+  return safeInteger(value);
 }

@@ -195,7 +195,6 @@ export const SCRIPTS = {
       run: (store) =>
         store.startNewCluster({
           clusterId: successorId(CLUSTER, 'forced', 9n),
-          hardState: hard(3, 10, MEMBER),
           writes: [putRevision(7)],
           applied: applied(10, 3, 7),
         }),

@@ -54,6 +54,22 @@ describe('a save', () => {
     expect(steps).toEqual(['append', 'appended', 'write']);
   });
 
+  test('of many MiB of entries takes several records, and commits only with the last', async () => {
+    const { disk, store, loadCopy } = await start();
+    const large = [9, 10, 11].map((index) => entry(index, 2, 'x'.repeat(3 * 1024 * 1024)));
+    const seen = new Set<string>();
+    disk.onStep = async () => {
+      const { hardState, entries: stored } = await loadCopy();
+      seen.add(`term ${hardState.term}, commit ${hardState.commit}, ${stored.length} entries`);
+    };
+    await store.save({ hardState: hard(2, 11), entries: large, state: stateUpTo(5, 8, 1) });
+    expect([...seen]).toEqual([
+      'term 1, commit 5, 8 entries',
+      'term 2, commit 5, 10 entries',
+      'term 2, commit 11, 11 entries',
+    ]);
+  });
+
   test('of only state and the commit index needs no sync', async () => {
     const { store, steps, loadCopy } = await start();
     await store.save({ hardState: hard(1, 8), state: stateUpTo(5, 8, 1) });

@@ -115,7 +115,7 @@ describe('the sync mark', () => {
 it('a value that contains the frames of its own segment does not make a torn write look like corruption', async () => {
   const disk = new VirtualFolder(seededRandom(1));
   const log = await openEmpty(disk.mount());
-  const { end } = (await readLog(disk.mount())).files;
+  const { end } = (await readLog(disk.mount())).files.active;
   const frame = disk.files.get(segmentName(1))?.subarray(SEGMENT_HEADER_BYTES, end) ?? expect.unreachable();
   const mark = disk.files.get(MARK_NAME);
   // One more byte before each copy puts the frame at every alignment.

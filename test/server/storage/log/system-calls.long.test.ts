@@ -21,8 +21,8 @@ it.runIf(requirePeer('strace'))('a log syncs each new file and its name, and its
   const calls = [...stderr.matchAll(/(sync|rename)\w*\(.*?quorate-log-\w+\/?([\w.]*)/g)].map(
     ([, call, name]) => `${call} ${name || 'folder'}`,
   );
-  const publish = (name: string) => ['sync next.tmp', 'rename next.tmp', `sync ${name}`, 'sync folder'];
-  const creation = ['sync folder', ...publish('0000000000000001.seg')];
-  const opening = ['sync folder', ...publish('synced'), 'sync synced'];
-  expect(calls).toEqual([...creation, ...opening, ...publish('0000000000000002.seg'), 'sync synced']);
+  const publish = (temporary: string) => [`sync ${temporary}`, `rename ${temporary}`, 'sync folder'];
+  const creation = ['sync folder', ...publish('next.tmp')];
+  const opening = ['sync folder', ...publish('synced.tmp'), 'sync synced'];
+  expect(calls).toEqual([...creation, ...opening, ...publish('next.tmp'), 'sync synced']);
 });
