@@ -5,7 +5,7 @@ import { build, type Plugin } from 'esbuild';
 
 const root = join(import.meta.dirname, '..');
 /** Packages that stay out of the bundle: they load files of their own, or are resolved at run time. */
-const external = ['rocksdb', 'classic-level', 'node-forge', 'bcryptjs', 'yaml', '@grpc/reflection'];
+const external = ['@harperfast/rocksdb-js', 'node-forge', 'bcryptjs', 'yaml', '@grpc/reflection'];
 
 /** Bundles the module `entry` into the file `command`. Returns the files that it includes. */
 export async function bundleCommand(entry: string, command: string): Promise<readonly string[]> {

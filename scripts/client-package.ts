@@ -82,8 +82,7 @@ async function createManifest(): Promise<object> {
     typesVersions: typesVersionsOf(clientEntryPoints),
     exports: exportsOf(clientEntryPoints),
     dependencies: { '@grpc/grpc-js': dependencies['@grpc/grpc-js'] },
-    // Only the server loads rocksdb.
-    peerDependencies: { ...peerDependencies, rocksdb: undefined },
-    peerDependenciesMeta: { ...peerDependenciesMeta, rocksdb: undefined },
+    peerDependencies,
+    peerDependenciesMeta,
   };
 }

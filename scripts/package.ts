@@ -38,6 +38,7 @@ await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
 await removeUnreachedDeclarations();
 await writeFenceSql();
 await bundleWorker('dist/server/backup/worker.js');
+await bundleWorker('dist/server/storage/engine/rocksdb/worker.js');
 const bundled = [
   ...cronParserInputs,
   ...(await bundleCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
