@@ -26,6 +26,17 @@ export function diskLogFolder(path: string, calls?: DiskCalls): LogFolder {
   const watched = <T>(call: Promise<T>): Promise<T> => calls?.watch(call) ?? call;
   /** The folder in which the log has opened its files. */
   let ownFolder: string | undefined;
+  const assertOwnFolder = async (): Promise<void> => {
+    if (ownFolder !== undefined && (await identify(path)) !== ownFolder) throw lostFiles(path);
+  };
+  /** Keeps a call by path out of a folder that has replaced the log's. If the folder is gone, that is the call's error. */
+  const inOwnFolder = async <T>(call: () => Promise<T>): Promise<T> => {
+    await assertOwnFolder();
+    return call().catch(async (error: unknown) => {
+      await assertOwnFolder();
+      throw error;
+    });
+  };
   return {
     path,
     create: () => makeDurableFolder(path),
@@ -34,20 +45,21 @@ export function diskLogFolder(path: string, calls?: DiskCalls): LogFolder {
       readFile(join(path, name)).catch((error: unknown) => {
         throw asEngineError(readFailure(join(path, name), error));
       }),
-    write: (name, content) => watched(writeFile(join(path, name), content, { mode: 0o600, flush: true })),
+    write: (name, content) =>
+      watched(inOwnFolder(() => writeFile(join(path, name), content, { mode: 0o600, flush: true }))),
     async rename(from, to) {
-      await watched(rename(join(path, from), join(path, to)));
+      await watched(inOwnFolder(() => rename(join(path, from), join(path, to))));
       // Windows cannot sync a directory. The log assumes that syncing the file also commits its new name there.
       if (process.platform === 'win32') await watched(syncPath(join(path, to), 'r+'));
     },
-    remove: (name) => rm(join(path, name), { force: true }),
-    sync: () => watched(syncDirectoryEntries(path)),
+    remove: (name) => inOwnFolder(() => rm(join(path, name), { force: true })),
+    sync: () => watched(inOwnFolder(() => syncDirectoryEntries(path))),
     async openSynced(name) {
       ownFolder ??= await identify(path);
-      return openSynced(join(path, name), calls);
+      return inOwnFolder(() => openSynced(join(path, name), calls));
     },
     async openCached(name) {
-      const descriptor = await openFile(join(path, name), constants.O_WRONLY);
+      const descriptor = await inOwnFolder(() => openFile(join(path, name), constants.O_WRONLY));
       return {
         write: (content) => watched(writeAll(descriptor, content, 0)),
         writeNow: (content) => void writeSync(descriptor, content, 0, content.length, 0),
@@ -56,7 +68,7 @@ export function diskLogFolder(path: string, calls?: DiskCalls): LogFolder {
       };
     },
     async findDamage(name, bytes) {
-      if ((await identify(path)) !== ownFolder) throw lostFiles(path);
+      await assertOwnFolder();
       await access(path, constants.W_OK);
       const file = join(path, name);
       const size = (await ifExists(stat(file)))?.size;
