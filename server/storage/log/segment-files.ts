@@ -66,8 +66,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Creates the next segment ahead of its use. A lack of space or of file descriptors is no failure yet: the record that
-   * needs the segment creates it again, so no record depends on the failed attempt.
+   * Creates the next segment ahead of its use. A lack of space or of file descriptors is no failure yet, nor is a cleanup
+   * job that deletes the new file: the record that needs the segment creates it again.
    */
   prepare(header: SegmentHeader): void {
     this.#run(async () => {
@@ -75,7 +75,7 @@ export class SegmentFiles {
         this.#spare ??= await createSegment(this.#folder, header, emptySegment(header));
       } catch (error) {
         const code = systemErrorCode(error);
-        if (!isDiskFull(error) && code !== 'EMFILE' && code !== 'ENFILE') throw error;
+        if (!isDiskFull(error) && code !== 'EMFILE' && code !== 'ENFILE' && code !== 'ENOENT') throw error;
       }
     });
   }
