@@ -278,6 +278,7 @@ export class SegmentLog {
 
   /** Writes the first record of the next segment. Without a suitable spare, it creates the file with the record in it. */
   async #startSegment(record: SizedRecord): Promise<void> {
+    this.#checkActive();
     const previous = this.#active;
     const { logId, number, bytes, highestIndex } = previous;
     const wanted = { logId, number: number + 1, bytes: bytesOfSegmentFor(record, this.#sizes) };
