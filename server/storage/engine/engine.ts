@@ -85,8 +85,8 @@ export interface EngineFiles {
   assertInPlace(): void;
   /** Describes a file that the next `open` needs, and that is missing, short or inaccessible. Rejects like `assertInPlace`. */
   findDamage(): Promise<Damage | undefined>;
-  /** Rewrites a damaged file whose content is known, and returns its path. */
-  repair(): Promise<string | undefined>;
+  /** Rewrites the damaged files whose content is known, and returns their paths. */
+  repair(): Promise<readonly string[]>;
   /** Returns whether the disk has room for a flush. A flush that fails ends the member. */
   hasRoom(): Promise<boolean>;
 }

@@ -121,7 +121,7 @@ export class StateFolder implements EngineFiles {
     return this.#turns.run(() => this.#findDamage());
   }
 
-  repair(): Promise<string | undefined> {
+  repair(): Promise<readonly string[]> {
     return this.#turns.run(() => this.#repair());
   }
 
@@ -142,18 +142,19 @@ export class StateFolder implements EngineFiles {
     }
   }
 
-  async #repair(): Promise<string | undefined> {
+  async #repair(): Promise<readonly string[]> {
     this.assertInPlace();
-    if (this.#opened === undefined || this.#opened.manifest.isLost()) return undefined;
+    if (this.#opened === undefined || this.#opened.manifest.isLost()) return [];
     const { manifest, options } = this.#opened;
     const current = { path: join(this.#databasePath, 'CURRENT'), text: `${basename(manifest.path)}\n` };
+    const repaired: string[] = [];
     for (const { path, text } of [current, options]) {
       if ((await ifExists(readFile(path, 'utf8'))) === text) continue;
       await replaceFile(path, text);
       await syncDirectoryEntries(this.#databasePath);
-      return path;
+      repaired.push(path);
     }
-    return undefined;
+    return repaired;
   }
 
   get #databasePath(): string {
