@@ -3,6 +3,7 @@
  * keeps out members of either release. Node.js offers such locks only through SQLite: an exclusive transaction on an empty
  * file takes one, and writes nothing. SQLite also excludes other connections of this process.
  */
+import { truncateSync } from 'node:fs';
 import { access, constants, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
@@ -14,6 +15,7 @@ export const LOCK_FILE = 'LOCK';
 const SQLITE_BUSY = 5;
 /** On Windows, an engine of 0.11.0 locks the file by denying others to open it. */
 const SQLITE_CANTOPEN = 14;
+const SQLITE_NOTADB = 26;
 
 export interface FolderLock {
   /** Whether the lock file was deleted or replaced, so that it no longer keeps other processes out. */
@@ -32,12 +34,24 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
   let database: DatabaseSync | undefined;
   try {
     database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(path);
-    database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+    takeLock(database, path);
     return heldLock(database, new HeldPath(path));
   } catch (error: unknown) {
     database?.close();
     if (!isHeldElsewhere(error)) throw asEngineError(error);
     throw new EngineError('LOCKED', `${path} is locked`, { cause: error });
+  }
+}
+
+function takeLock(database: DatabaseSync, path: string): void {
+  const begin = (): void => database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+  try {
+    begin();
+  } catch (error: unknown) {
+    if (sqliteCode(error) !== SQLITE_NOTADB) throw error;
+    // Another program has written to the file. SQLite could read it, so no member holds the lock.
+    truncateSync(path);
+    begin();
   }
 }
 
@@ -57,6 +71,10 @@ function heldLock(database: DatabaseSync, file: HeldPath): FolderLock {
 }
 
 function isHeldElsewhere(error: unknown): boolean {
-  const code = error instanceof Error && 'errcode' in error ? error.errcode : undefined;
+  const code = sqliteCode(error);
   return code === SQLITE_BUSY || (code === SQLITE_CANTOPEN && process.platform === 'win32');
+}
+
+function sqliteCode(error: unknown): unknown {
+  return error instanceof Error && 'errcode' in error ? error.errcode : undefined;
 }
