@@ -106,14 +106,14 @@ it(`a running member detects a bit flip on disk within a minute, and serves no c
   const client = await connect(a);
   for (let trial = 1; trial <= RUNNING_TRIALS; trial += 1) {
     await write(client, trial);
-    // A restart flushes the engine's write-ahead log to table files.
+    // A stop flushes the state to a table file.
     await running.get('c')?.stop();
     const c = await start('c');
     await untilVoting(c, a);
-    // LevelDB keeps compacted tables for a while, and nothing reads them. The newest table is in use.
+    // A compaction may be about to delete the older tables. The newest table is in use.
     const files = await readdir(join(folder, 'c'), { recursive: true });
     const newest = files
-      .filter((name) => /\.(sst|ldb)$/.test(name))
+      .filter((name) => /\.sst$/.test(name))
       .sort()
       .at(-1);
     const what = await flipBit(join(folder, 'c'), random, new RegExp(`^${newest}$`));

@@ -10,7 +10,6 @@ import { createConfig } from '../../server/config/config.ts';
 import { silentLogger } from '../../server/lib/logger.ts';
 import type { RunningServer } from '../../server/host/running-server.ts';
 import { startServer } from '../../server/server.ts';
-import { needsRocksdb } from '../harness/rocksdb.ts';
 import { ANY_PORTS } from '../harness/ports.ts';
 
 let folder: string;
@@ -19,7 +18,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(folder, { recursive: true }));
 
-/** Flips a bit in every copy of `value` in the table files. The Raft log holds a copy too. */
+/** Flips a bit in every copy of `value` in the table files. */
 async function corrupt(value: Buffer): Promise<void> {
   const names = await readdir(folder, { recursive: true });
   let count = 0;
@@ -37,37 +36,32 @@ async function corrupt(value: Buffer): Promise<void> {
   expect(count).toBeGreaterThan(0);
 }
 
-it.runIf(needsRocksdb())(
-  'a member stops as soon as a read finds corrupt data, without waiting for the background integrity check',
-  async () => {
-    const config = createConfig({
-      'data-dir': folder,
-      ...ANY_PORTS,
-    });
-    const using = async <T>(work: (client: Client, server: RunningServer) => Promise<T>): Promise<T> => {
-      const server = await startServer(config, { logger: silentLogger });
-      const client = await connect(server);
-      try {
-        return await work(client, server);
-      } finally {
-        await client.close();
-        await server.stop();
-      }
-    };
-    const value = randomBytes(2_000);
-    const former = await using(async ({ kv }) => {
-      const { revision } = await kv.put('k', value);
-      await kv.put('k', 'another one');
-      // Write more than the engine keeps in memory.
-      for (let number = 0; number < 45; number += 1) await kv.put(`other ${number}`, randomBytes(1_000_000));
-      return revision;
-    });
-    // A restart flushes the engine's write-ahead log to table files.
-    await using(async ({ kv }, { done }) => {
-      await corrupt(value);
-      const read = kv.get('k', { consistency: { revision: former }, timeout: 5_000 });
-      expect(await read.catch((error: unknown) => error)).toBeInstanceOf(Error);
-      expect(await Promise.race([done, delay(30_000, 'it runs', { ref: false })])).toBe('badDataDir');
-    });
-  },
-);
+it('a member stops as soon as a read finds corrupt data, without waiting for the background integrity check', async () => {
+  const config = createConfig({
+    'data-dir': folder,
+    ...ANY_PORTS,
+  });
+  const using = async <T>(work: (client: Client, server: RunningServer) => Promise<T>): Promise<T> => {
+    const server = await startServer(config, { logger: silentLogger });
+    const client = await connect(server);
+    try {
+      return await work(client, server);
+    } finally {
+      await client.close();
+      await server.stop();
+    }
+  };
+  const value = randomBytes(2_000);
+  const former = await using(async ({ kv }) => {
+    const { revision } = await kv.put('k', value);
+    await kv.put('k', 'another one');
+    return revision;
+  });
+  // The stop has flushed the state to a table file.
+  await using(async ({ kv }, { done }) => {
+    await corrupt(value);
+    const read = kv.get('k', { consistency: { revision: former }, timeout: 5_000 });
+    expect(await read.catch((error: unknown) => error)).toBeInstanceOf(Error);
+    expect(await Promise.race([done, delay(30_000, 'it runs', { ref: false })])).toBe('badDataDir');
+  });
+});

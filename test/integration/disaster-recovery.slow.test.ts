@@ -2,7 +2,7 @@
  * One short test of each kind of disaster recovery.
  * The long tests here, in test/server/bootstrap and in test/server/backup cover the variants.
  */
-import { readdir, rm, writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, vi } from 'vitest';
 import { StartupPeerPort } from '../../server/bootstrap/cluster-info.ts';
@@ -47,14 +47,13 @@ describe.concurrent('disaster recovery', () => {
   it('a corrupt member replaces itself', async (context) => {
     const { expect } = context;
     const site = await machines(context);
-    const start = (name: 'a' | 'b' | 'c') => site.start(name, { 'storage-engine': 'classic-level' }, POD);
+    const start = (name: 'a' | 'b' | 'c') => site.start(name, {}, POD);
     const [a, , first] = await Promise.all([start('a'), start('b'), start('c')]);
     await write(first, 'kept');
     const former = await idOf(a, site.urls.c);
     await site.stop('c');
     await read(a);
-    const engine = join(site.folder, 'c', 'classic-level');
-    for (const name of await readdir(engine)) if (name.endsWith('.log')) await rm(join(engine, name));
+    await rm(join(site.folder, 'c', 'raft-log'), { recursive: true });
     // The peers may not have noticed yet that the member is down.
     const c = await vi.waitFor(() => start('c'), { timeout: 60_000 });
     await untilVoting(c, a);

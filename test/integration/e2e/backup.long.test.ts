@@ -1,5 +1,5 @@
 /**
- * Tests online backups, which a worker thread makes from the storage engine's files while the engine writes to them.
+ * Tests online backups, which a worker thread makes from a snapshot of the storage engine while writes continue.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,29 +8,25 @@ import { afterAll, expect, it } from 'vitest';
 import { etcdctl } from '../../compatibility/conformance/etcdctl.ts';
 import { type ClusterMember, withCluster } from '../../harness/cluster.ts';
 import { requirePeer } from '../../harness/etcd.ts';
-import { ENGINES } from '../../server/storage/member-kit.ts';
 
 const WRITERS = 8;
 const BACKUPS = 3;
-/** Large values overflow the memtable many times, so the engine creates tables and deletes logs during the backup. */
+/** Large values overflow the memtable many times, so the engine creates and compacts tables during the backup. */
 const VALUE = 'x'.repeat(50_000);
 
 const folder = await mkdtemp(join(tmpdir(), 'quorate-backup-'));
 afterAll(() => rm(folder, { recursive: true }));
 
-it.skipIf(!requirePeer('etcdctl')).each(ENGINES)(
-  'with the storage engine %s, a backup contains the writes made before it',
-  async (engine) => {
-    // NODE_DEBUG=worker makes Node.js log each worker thread that it starts.
-    const options = { extraArgs: ['--storage-engine', engine], env: { NODE_DEBUG: 'worker' } };
-    await withCluster({ program: 'quorate', size: 1, ...options }, async ({ members: [member] }) => {
-      if (member === undefined) throw new Error('no member');
-      await checkBackups(member, engine);
-    });
-  },
-);
+it.skipIf(!requirePeer('etcdctl'))('a backup contains the writes made before it', async () => {
+  // NODE_DEBUG=worker makes Node.js log each worker thread that it starts.
+  const options = { env: { NODE_DEBUG: 'worker' } };
+  await withCluster({ program: 'quorate', size: 1, ...options }, async ({ members: [member] }) => {
+    if (member === undefined) throw new Error('no member');
+    await checkBackups(member);
+  });
+});
 
-async function checkBackups(member: ClusterMember, engine: string): Promise<void> {
+async function checkBackups(member: ClusterMember): Promise<void> {
   let last = 0;
   let isOver = false;
   const writers = Array.from({ length: WRITERS }, async (_, writer) => {
@@ -42,7 +38,7 @@ async function checkBackups(member: ClusterMember, engine: string): Promise<void
   try {
     for (let backup = 0; backup < BACKUPS; backup += 1) {
       const before = last;
-      const file = join(folder, `${engine}-${backup}`);
+      const file = join(folder, `${backup}.db`);
       const saved = await etcdctl([member.spec.endpoint], ['snapshot', 'save', file]);
       expect(saved).toMatchObject({ exitCode: 0 });
       const { stdout } = await etcdctl([], ['snapshot', 'status', file, '-w', 'json']);

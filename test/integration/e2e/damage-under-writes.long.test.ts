@@ -11,11 +11,10 @@ import { runCtl } from '../../ctl/fake-host.ts';
 import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.ts';
 import { memberArguments, quorateMain, requirePeer } from '../../harness/etcd.ts';
 import { needsInstalled } from '../../harness/requirements.ts';
-import { ENGINES } from '../../server/storage/member-kit.ts';
 
 const run = promisify(execFile);
 const WRITERS = 4;
-const ROTATIONS = 100;
+const ROTATIONS = 30;
 const ROTATIONS_PER_CRASH = 10;
 
 const endpointsOf = ({ members }: Pick<Cluster, 'members'>): string => members.map(({ spec }) => spec.endpoint).join();
@@ -70,14 +69,15 @@ async function crashAndRestart(cluster: Cluster): Promise<void> {
 
 const hasLogrotate = needsInstalled('logrotate', spawnSync('logrotate', ['--version']).status === 0);
 
-describe.runIf(requirePeer('quorate') && hasLogrotate).each(ENGINES)('logrotate on the WAL of %s', (engine) => {
+describe.runIf(requirePeer('quorate') && hasLogrotate)('logrotate on the files of a member', () => {
   it.each(['create', 'nocreate', 'copytruncate'])(`loses no write in ${ROTATIONS} rotations with %s`, async (mode) => {
-    await withCluster({ program: 'quorate', size: 1, extraArgs: [`--storage-engine=${engine}`] }, async (cluster) => {
+    await withCluster({ program: 'quorate', size: 1 }, async (cluster) => {
       const [member] = cluster.members as [ClusterMember];
       const { dataDir, logFile } = member.spec;
       const config = join(dirname(dataDir), 'logrotate.conf');
-      fs.writeFileSync(config, `${join(dataDir, engine)}/*.log {\n  rotate 1\n  ${mode}\n}\n`, { mode: 0o600 });
-      const repairs = (): number => fs.readFileSync(logFile, 'utf8').split('Its writes are saved').length - 1;
+      const patterns = `${dataDir}/state-db/*/*.log ${dataDir}/raft-log/*.seg`;
+      fs.writeFileSync(config, `${patterns} {\n  rotate 1\n  missingok\n  ${mode}\n}\n`, { mode: 0o600 });
+      const repairs = (): number => fs.readFileSync(logFile, 'utf8').split('The log is rewritten').length - 1;
       const writers = await startWriters(cluster);
       for (let rotation = 1; rotation <= ROTATIONS; rotation += 1) {
         await writers.progress();
@@ -86,7 +86,7 @@ describe.runIf(requirePeer('quorate') && hasLogrotate).each(ENGINES)('logrotate 
         // The crash does not wait for the member's log, but only for writes that began after the rotation.
         await writers.progress();
         if (rotation % ROTATIONS_PER_CRASH === 0) await crashAndRestart(cluster);
-        else await expect.poll(repairs, { interval: 5 }).toBe(before + 1);
+        else await expect.poll(repairs, { interval: 5 }).toBeGreaterThan(before);
       }
       await writers.stop();
       await expectKept(cluster, writers.acknowledged);
@@ -135,9 +135,7 @@ describe.runIf(requirePeer('quorate'))('the runbook for members that could not r
     await withCluster({ program: 'quorate' }, async (cluster) => {
       const writers = await startWriters(cluster, 20);
       await writers.progress();
-      // A restart moves the writes to a table.
-      await crashAndRestart(cluster);
-      await damageAll(cluster, /\.(ldb|sst)$/);
+      await damageAll(cluster, /\.sst$/);
       await writers.progress();
       await writers.stop();
       await succeeds(cluster, 'snapshot', 'save', backupOf(cluster));

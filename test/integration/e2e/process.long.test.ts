@@ -18,7 +18,6 @@ import {
 import { mayRaisePriority } from '../../harness/priority.ts';
 import type { ProcessExit, RunningProcess } from '../../harness/process.ts';
 import { needs, needsLinux } from '../../harness/requirements.ts';
-import { needsRocksdb } from '../../harness/rocksdb.ts';
 import { isNightly } from '../../harness/seed.ts';
 import { measureLeaderShutdown } from './leader-loss.ts';
 import { hasSubject, subject } from './subject.ts';
@@ -83,7 +82,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
     expect(await etcdctl(spec.endpoint, 'get', 'greeting')).toBe('greeting\nhello\n');
   });
 
-  it.runIf(subject === 'quorate' && needsLinux() && needs('nice value 0', getPriority() === 0) && needsRocksdb())(
+  it.runIf(subject === 'quorate' && needsLinux() && needs('nice value 0', getPriority() === 0))(
     'gives its main thread a higher CPU priority than other processes and RocksDB threads, if the OS permits',
     { timeout: testTimeoutMs },
     async () => {

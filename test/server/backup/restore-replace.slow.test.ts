@@ -5,7 +5,7 @@ import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.ts';
 import { createConfig } from '../../../server/config/config.ts';
@@ -15,6 +15,7 @@ import { Authority } from '../../harness/certificates.ts';
 import { ANY_PORTS, freePort } from '../../harness/ports.ts';
 import { callMember, memberList } from '../../integration/members-client.ts';
 import { backUp, runRestore } from '../../integration/restoring.ts';
+import { fileIn } from '../storage/disk-kit.ts';
 
 const hooks = { beforeRename: (): void => undefined };
 const { rename } = fs;
@@ -101,8 +102,8 @@ describe('quorate restore --replace', () => {
 
   it('ignores temporary files that a crash has left, as a start does', async () => {
     const data = oldData('leftovers');
-    const engine = existsSync(join(data, 'rocksdb')) ? 'rocksdb' : 'classic-level';
-    for (const name of ['identity.json', 'revision-times', join(engine, 'CURRENT')])
+    const current = relative(data, fileIn(data, /CURRENT$/));
+    for (const name of ['identity.json', 'revision-times', current, 'raft-log/next', 'raft-log/synced'])
       for (const suffix of ['part', 'tmp']) writeFileSync(join(data, `${name}.${suffix}`), 'half');
     expect(await valueIn(data)).toBe('old');
     expect(await replace(backup, data)).toMatchObject({ reason: 'stopped', error: '' });
@@ -129,9 +130,7 @@ describe('quorate restore --replace', () => {
     rmSync(join(data, 'identity.json'));
     expect(await replace(backup, data)).toMatchObject({ reason: 'stopped', error: '' });
     expect(await valueIn(data)).toBe('saved');
-    expect(readdirSync(`${data}.before-restore`).join()).toMatch(
-      /^(revision-times,rocksdb|classic-level,revision-times)$/,
-    );
+    expect(readdirSync(`${data}.before-restore`)).toEqual(['raft-log', 'revision-times', 'state-db']);
   });
 
   it('does not lose the old data if it is killed midway and then run again', async () => {

@@ -10,7 +10,7 @@ function volumeWith(...paths: readonly string[]): string {
   const volume = mkdtempSync(join(tmpdir(), 'quorate-nearby-'));
   onTestFinished(() => rmSync(volume, { recursive: true }));
   for (const path of paths) {
-    mkdirSync(join(volume, path, 'classic-level'), { recursive: true });
+    mkdirSync(join(volume, path, 'state-db'), { recursive: true });
     writeFileSync(join(volume, path, 'identity.json'), '{}');
   }
   return volume;

@@ -1,6 +1,6 @@
 /** Tests that a member with corrupt data rejoins automatically, but only if its peers have a quorum without it. */
 import { existsSync } from 'node:fs';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -9,10 +9,12 @@ import { createConfig } from '../../../server/config/config.ts';
 import { silentLogger } from '../../../server/lib/logger.ts';
 import type { RunningServer } from '../../../server/host/running-server.ts';
 import { startServer } from '../../../server/server.ts';
+import { FRAME_HEADER_BYTES, SEGMENT_HEADER_BYTES } from '../../../server/storage/log/segment-format.ts';
 import { initialClusterOf, memberFlags, type PeerUrls } from '../../harness/member-flags.ts';
 import { freePort } from '../../harness/ports.ts';
 import { idOf, untilVoting } from '../../integration/members-client.ts';
 import { backUp, runRestore } from '../../integration/restoring.ts';
+import { segmentsIn } from '../storage/disk-kit.ts';
 
 const NAMES = ['a', 'b', 'c'] as const;
 type Name = (typeof NAMES)[number];
@@ -50,18 +52,13 @@ async function stop(name: Name): Promise<void> {
   running.delete(name);
 }
 
-/** Flips one bit in the engine's newest write-ahead log, which holds the last entries. */
+/** Flips one bit in the first record of the log. */
 async function corrupt(name: Name): Promise<void> {
-  const engine = join(folder, name, 'classic-level');
-  const file =
-    (await readdir(engine))
-      .filter((each) => each.endsWith('.log'))
-      .toSorted()
-      .at(-1) ?? '';
-  const bytes = await readFile(join(engine, file));
-  const at = Math.floor(bytes.length / 3);
-  bytes[at] = (bytes[at] ?? 0) ^ 4;
-  await writeFile(join(engine, file), bytes);
+  const [file = ''] = segmentsIn(join(folder, name));
+  const bytes = await readFile(file);
+  const at = SEGMENT_HEADER_BYTES + FRAME_HEADER_BYTES;
+  bytes.writeUInt8(bytes.readUInt8(at) ^ 4, at);
+  await writeFile(file, bytes);
 }
 
 it('a corrupt member rejoins under a new ID, and deletes its corrupt data once it is a voter', async () => {
@@ -120,7 +117,6 @@ it('the member that bootstrapped a restored cluster rejoins that cluster after i
     file,
     ...places,
     `--initial-cluster=${initialClusterOf(urls)}`,
-    '--storage-engine=classic-level',
     '--wait-for-majority=false',
   );
   expect(result).toMatchObject({ reason: 'stopped', error: '' });

@@ -4,33 +4,31 @@ import { readdirSync, rmSync } from 'node:fs';
 import { createServer, Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { describe, it, vi } from 'vitest';
-import { ENGINES } from '../storage/member-kit.ts';
 import { createConfig } from '../../../server/config/config.ts';
 import { startServer } from '../../../server/server.ts';
 import { memberFlags } from '../../harness/member-flags.ts';
 import { ALONE, machines, read, url, write } from '../../integration/machines.ts';
 
 describe.concurrent('the second start of a running member', () => {
-  it.for(ENGINES)('changes no file of %s, even if LOCK was deleted', async (engine, context) => {
+  it('changes no file, even if LOCK was deleted', async (context) => {
     const { expect } = context;
     const site = await machines(context);
-    const own = { ...ALONE, 'storage-engine': engine };
-    const member = await site.start('a', own);
+    const member = await site.start('a', ALONE);
     await write(member, 'before');
-    const flags = { ...memberFlags('a', site.urls), ...own, 'data-dir': join(site.folder, 'a') };
+    const flags = { ...memberFlags('a', site.urls), ...ALONE, 'data-dir': join(site.folder, 'a') };
     const second = () => startServer(createConfig(flags));
     await expect(second()).rejects.toMatchObject({
       reason: 'dataDirLocked',
       message: expect.stringMatching(/A running process holds the lock.*Never delete the LOCK file/),
     });
-    const folder = join(site.folder, 'a', engine);
+    const folder = join(site.folder, 'a', 'state-db');
     rmSync(join(folder, 'LOCK'));
     const names = readdirSync(folder);
     await expect(second()).rejects.toMatchObject({ reason: 'cannotListen' });
     expect(readdirSync(folder)).toEqual(names);
     await write(member, 'after');
     await site.stop('a');
-    expect(await read(await site.start('a', own))).toBe('after');
+    expect(await read(await site.start('a', ALONE))).toBe('after');
   });
 
   it('is recognized by a Unix socket, which a restart may use again', async (context) => {
@@ -43,7 +41,7 @@ describe.concurrent('the second start of a running member', () => {
     await site.start('a', own);
     await site.stop('a');
     await site.start('a', own);
-    rmSync(join(site.folder, 'a', 'classic-level', 'LOCK'));
+    rmSync(join(site.folder, 'a', 'state-db', 'LOCK'));
     const second = startServer(createConfig({ ...own, name: 'a', 'data-dir': join(site.folder, 'a') }));
     await context.expect(second).rejects.toMatchObject({ reason: 'cannotListen' });
   });

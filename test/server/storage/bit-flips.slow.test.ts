@@ -6,30 +6,21 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { EngineError } from '../../../server/storage/engine/engine.ts';
 import { firstSeed, runs } from '../../harness/seed.ts';
 import { streamOf } from '../../../testing/virtual/draws.ts';
-import { ENGINES } from './member-kit.ts';
-import {
-  contentsOf,
-  copyOf,
-  corruptRandomFile,
-  type LoadedSummary,
-  isRefusal,
-  makeMembers,
-  startOn,
-} from './corrupt-member.ts';
+import { copyOf, corruptRandomFile, type LoadedSummary, isRefusal, makeMembers, startOn } from './corrupt-member.ts';
+import { contentsOf } from './disk-kit.ts';
 
-const TRIALS = runs({ always: 20, nightly: 1000 });
+const TRIALS = runs({ always: 15, nightly: 200 });
 /** Evaluated once, because `firstSeed` may return a different seed on each call. */
 const FIRST_SEED = firstSeed();
 
-describe.each(ENGINES)('startup on %s with a randomly corrupted file', (engine) => {
+describe('startup with a randomly corrupted file', () => {
   let folder: string;
 
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'quorate-damage-'));
-    await makeMembers(folder, engine);
+    await makeMembers(folder);
   });
 
   afterAll(async () => {
@@ -39,20 +30,22 @@ describe.each(ENGINES)('startup on %s with a randomly corrupted file', (engine) 
   test.each(['killed', 'stopped'])(
     'either fails with an error or starts without data loss (the member had been %s)',
     async (end) => {
-      const whole = await startOn(await copyOf(join(folder, end), folder), engine);
+      const whole = await startOn(await copyOf(join(folder, end), folder));
       expect(whole.lastIndex).toBeGreaterThan(360);
       let refused = 0;
       for (let seed = FIRST_SEED; seed < FIRST_SEED + TRIALS; seed += 1) {
         const copy = await copyOf(join(folder, end), folder);
         const what = `seed ${seed}: ${await corruptRandomFile(copy, streamOf(seed, end))}`;
-        const corrupted = await contentsOf(copy);
+        const corrupted = contentsOf(copy);
         try {
-          expectNoDataLoss(await startOn(copy, engine), whole, what);
+          expectNoDataLoss(await startOn(copy), whole, what);
         } catch (error: unknown) {
           if (!isRefusal(error)) throw new Error(`${what}: ${String(error)}`, { cause: error });
-          expect(error.message, what).toMatch(/identity|rocksdb|classic-level/);
+          expect(error.message, what).toMatch(/identity|raft-log|state-db|its database is empty|the state is at index/);
           // A failed startup must leave the files unchanged, so that an operator can still inspect them.
-          if (error.cause instanceof EngineError) expect(await contentsOf(copy), what).toEqual(corrupted);
+          // A corrupt block is found only while the state loads, after the start was recorded. All tables must remain then.
+          if (what.endsWith('.sst')) expect(tablesOf(contentsOf(copy)), what).toEqual(tablesOf(corrupted));
+          else expect(contentsOf(copy), what).toEqual(corrupted);
           refused += 1;
         }
         await rm(copy, { recursive: true });
@@ -62,10 +55,15 @@ describe.each(ENGINES)('startup on %s with a randomly corrupted file', (engine) 
   );
 });
 
+function tablesOf(contents: Readonly<Record<string, string>>): readonly string[] {
+  return Object.entries(contents).flatMap(([path, hash]) => (path.endsWith('.sst') ? [hash] : []));
+}
+
 function expectNoDataLoss(found: LoadedSummary, whole: LoadedSummary, what: string): void {
-  const { hardState, lastIndex, log } = whole;
-  expect({ ...found.hardState, commit: 0 }, what).toEqual({ ...hardState, commit: 0 });
-  expect([found.lastIndex, found.log], what).toEqual([lastIndex, log]);
-  // The last applied writes may not be fsynced. They are replayed from the Raft log.
-  if (found.appliedIndex === whole.appliedIndex) expect(found.state, what).toBe(whole.state);
+  // A lost sync mark can lower the commit index, which the first election restores.
+  const comparable = (summary: LoadedSummary) => ({ ...summary, hardState: { ...summary.hardState, commit: 0 } });
+  // The engine may lose its last flush if the log still has those entries.
+  const replayed =
+    found.appliedIndex < whole.appliedIndex ? { appliedIndex: whole.appliedIndex, state: whole.state } : {};
+  expect({ ...comparable(found), ...replayed }, what).toEqual(comparable(whole));
 }

@@ -1,7 +1,7 @@
 /** Helpers that create real data directories, corrupt copies of them, and report what a member then loads. */
 import { createHash } from 'node:crypto';
-import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { cp, mkdtemp, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { connect } from '../../../client/index.ts';
 import { createConfig, type ServerConfig } from '../../../server/config/config.ts';
 import { FatalError } from '../../../server/host/exit-codes.ts';
@@ -11,10 +11,11 @@ import { rebuildState } from '../../../server/node/apply/rebuild.ts';
 import type { HardState } from '../../../server/raft/types.ts';
 import { startServer } from '../../../server/server.ts';
 import { openDataDirectory } from '../../../server/storage/data-dir/data-directory.ts';
-import { createEngine, type ProductionEngine } from '../../../server/storage/choose-engine.ts';
+import { diskStore } from '../../../server/storage/data-dir/disk-store.ts';
 import { openMemberStore } from '../../../server/storage/open-member-store.ts';
 import { pick } from '../../../testing/virtual/draws.ts';
 import { copyRunning } from '../../harness/running-copy.ts';
+import { filesIn } from './disk-kit.ts';
 import { allChunks } from './member-kit.ts';
 
 /** A summary of the data that a member loads at startup. Corruption must never silently reduce it. */
@@ -24,22 +25,23 @@ export interface LoadedSummary {
   readonly log: string;
   readonly appliedIndex: number;
   readonly state: string;
-  readonly keys: number;
 }
 
-function configOf(dataDir: string, engine: ProductionEngine): ServerConfig {
-  const options = { 'data-dir': dataDir, 'storage-engine': engine, 'heartbeat-interval': 20, 'election-timeout': 200 };
-  return { ...createConfig(options), listenClientUrls: [], listenPeerUrls: [] };
+function configOf(dataDir: string): ServerConfig {
+  const options = { 'data-dir': dataDir, 'heartbeat-interval': 20, 'election-timeout': 200 };
+  // The log is trimmed, so that it cannot replace a lost table.
+  const trimming = { 'snapshot-count': 200, 'snapshot-catchup-entries': 20 };
+  return { ...createConfig({ ...options, ...trimming }), listenClientUrls: [], listenPeerUrls: [] };
 }
 
 /**
  * Creates the data directories `killed` and `stopped` in `folder`, as SIGKILL and SIGTERM would leave them. The member
- * runs three times, so that there are table files as well as a WAL.
+ * runs three times, so that there are several table files, and entries that only the log has.
  */
-export async function makeMembers(folder: string, engine: ProductionEngine): Promise<void> {
+export async function makeMembers(folder: string): Promise<void> {
   const running = join(folder, 'running');
   for (const boot of [1, 2, 3]) {
-    const server = await startServer(configOf(running, engine));
+    const server = await startServer(configOf(running));
     const client = await connect(server);
     for (let key = 0; key < 120; key += 1)
       await client.kv.put(`life ${boot} key ${key}`, 'v'.repeat(10 + ((key * 37) % 900)));
@@ -55,19 +57,19 @@ export async function makeMembers(folder: string, engine: ProductionEngine): Pro
 }
 
 /** Loads the data directory. Rejects with the error that would make the server exit. */
-export async function startOn(path: string, engine: ProductionEngine): Promise<LoadedSummary> {
+export async function startOn(path: string): Promise<LoadedSummary> {
   try {
-    return await found(path, engine);
+    return await found(path);
   } catch (error: unknown) {
     throw startFailure(error);
   }
 }
 
-async function found(path: string, engine: ProductionEngine): Promise<LoadedSummary> {
+async function found(path: string): Promise<LoadedSummary> {
   const directory = await openDataDirectory(path);
-  const config = configOf(path, engine);
+  const config = configOf(path);
   const store = await openMemberStore({
-    engine: createEngine(engine, directory.engineLocation(engine)),
+    ...diskStore(path),
     identityFile: directory.identityFile,
     identity: config,
     name: config.name,
@@ -75,7 +77,7 @@ async function found(path: string, engine: ProductionEngine): Promise<LoadedSumm
   });
   try {
     const { hardState, logStart, entries, applied } = await store.load();
-    const machine = await rebuildState(store);
+    await rebuildState(store);
     const log = entries.map(({ index, term, ...entry }) => [index, term, 'data' in entry ? entry.data : '']);
     return {
       hardState,
@@ -83,7 +85,6 @@ async function found(path: string, engine: ProductionEngine): Promise<LoadedSumm
       log: digest(log.map((entry) => entry.join(' '))),
       appliedIndex: applied.index,
       state: digest(await allChunks(store)),
-      keys: machine.revision,
     };
   } finally {
     await store.close();
@@ -96,25 +97,15 @@ function digest(parts: readonly (string | Buffer)[]): string {
   return hash.digest('hex');
 }
 
-export async function filesIn(folder: string): Promise<readonly string[]> {
-  const entries = await readdir(folder, { withFileTypes: true, recursive: true });
-  return entries
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath, entry.name))
-    .sort();
-}
+const KINDS = ['bit', 'cut', 'sector', 'page', 'gone'] as const;
+const ZEROED_BYTES = { sector: 512, page: 4096 };
 
-/** Returns a hash of each file, except for the engine's info logs. */
-export async function contentsOf(folder: string): Promise<ReadonlyMap<string, string>> {
-  const files = (await filesIn(folder)).filter((path) => !/\/LOG(\.old)?$/.test(path));
-  return new Map(await Promise.all(files.map(async (path) => [path, digest([await readFile(path)])] as const)));
-}
-
-const KINDS = ['bit', 'cut', 'page', 'gone'] as const;
+/** The name of the database's folder is random, so a seed must not depend on it. */
+const byName = (a: string, b: string): number => basename(a).localeCompare(basename(b));
 
 /** Corrupts or deletes one random file in `folder`, and returns a description of the change. */
 export async function corruptRandomFile(folder: string, random: Random): Promise<string> {
-  const files = await filesIn(folder);
+  const files = filesIn(folder).toSorted(byName);
   const path = pick(random, files);
   const name = path.slice(folder.length + 1);
   const kind = pick(random, KINDS);
@@ -123,19 +114,22 @@ export async function corruptRandomFile(folder: string, random: Random): Promise
     await rm(path);
     return `${name} is gone`;
   }
-  const at = random.below(size);
+  const bytes = await readFile(path);
+  // Most of a segment is zeros, so most changes go to the used part of a file.
+  const usedBytes = bytes.findLastIndex((byte) => byte !== 0) + 1;
+  const at = random.below(usedBytes > 0 && random.below(4) > 0 ? usedBytes : size);
   if (kind === 'cut') {
     await truncate(path, at);
     return `${name} is cut at ${at} of ${size}`;
   }
-  const bytes = await readFile(path);
   const bit = random.below(8);
   if (kind === 'bit') bytes.writeUInt8(bytes.readUInt8(at) ^ (1 << bit), at);
-  else bytes.fill(0, at - (at % 4096), Math.min(size, at - (at % 4096) + 4096));
+  else {
+    const start = at - (at % ZEROED_BYTES[kind]);
+    bytes.fill(0, start, Math.min(size, start + ZEROED_BYTES[kind]));
+  }
   await writeFile(path, bytes);
-  return kind === 'bit'
-    ? `bit ${bit} of byte ${at} of ${size} of ${name}`
-    : `the page of byte ${at} of ${size} of ${name}`;
+  return `${kind === 'bit' ? `bit ${bit}` : `the ${kind}`} of byte ${at} of ${size} of ${name}`;
 }
 
 export async function copyOf(folder: string, into: string): Promise<string> {

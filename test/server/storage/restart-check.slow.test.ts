@@ -1,29 +1,25 @@
 /** Runs the restart check on a real data directory, one check at a time. */
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { silentLogger } from '../../../server/lib/logger.ts';
 import { identityFileIn } from '../../../server/storage/data-dir/data-directory.ts';
 import { foundingIdentity, writeIdentity } from '../../../server/storage/data-dir/identity.ts';
 import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.ts';
-import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.ts';
 import { RestartCheck } from '../../../server/storage/restart-check.ts';
+import { fileIn, openOnDisk, segmentsIn, temporaryFolder } from './disk-kit.ts';
 
-const identityOf = (memberId: bigint) =>
-  foundingIdentity({ clusterId: 1n, memberId }, 'classic-level', new Map(), undefined);
+const identityOf = (memberId: bigint) => foundingIdentity({ clusterId: 1n, memberId }, new Map(), undefined);
 
 async function start({ isRelative = false } = {}) {
-  const root = fs.mkdtempSync(join(tmpdir(), 'quorate-restart-check-'));
+  const root = temporaryFolder();
   const paths = {
     configured: join(root, 'link'),
     isRelative,
     resolved: join(root, 'data'),
-    engine: join(root, 'data', 'classic-level'),
   };
-  const engine = new ClassicLevelEngine(paths.engine);
-  await engine.open();
-  await engine.write([{ type: 'put', key: Buffer.from('k'), value: Buffer.from('v') }], { sync: true });
+  const { store, engineFiles, write } = await openOnDisk(paths.resolved);
+  await write();
   fs.symlinkSync(paths.resolved, paths.configured);
   const identityFile = new KeptIdentityFile(identityFileIn(paths.resolved));
   await writeIdentity(identityFile, identityOf(1n));
@@ -40,14 +36,17 @@ async function start({ isRelative = false } = {}) {
     onScheduled();
     return { cancel: () => undefined };
   };
-  const check = new RestartCheck({ engine, identityFile, paths, clock: { now: () => 0, setTimer }, logger });
+  const check = new RestartCheck({
+    store,
+    engineFiles,
+    identityFile,
+    paths,
+    clock: { now: () => 0, setTimer },
+    logger,
+  });
   await check.keepIdentity();
   check.start();
-  onTestFinished(async () => {
-    await check.stop();
-    await engine.close();
-    fs.rmSync(root, { recursive: true });
-  });
+  onTestFinished(() => check.stop());
   const run = async (checks: number) => {
     for (let count = 0; count < checks; count += 1) {
       await new Promise<void>((resolve) => {
@@ -57,9 +56,8 @@ async function start({ isRelative = false } = {}) {
     }
     return { problem: check.problem, warnings: check.warnings, lines };
   };
-  const fileOf = (pattern: RegExp): string =>
-    join(paths.engine, fs.readdirSync(paths.engine).find((name) => pattern.test(name)) ?? 'none');
-  return { engine, paths, run, fileOf, identityPath: join(paths.resolved, 'identity.json') };
+  const fileOf = (pattern: RegExp): string => fileIn(paths.resolved, pattern);
+  return { store, paths, run, fileOf, identityPath: join(paths.resolved, 'identity.json') };
 }
 
 const HEALTHY = { problem: undefined, warnings: [], lines: [] };
@@ -68,7 +66,7 @@ describe('RestartCheck', () => {
   it('reports damage from the second check on, until it is undone', async () => {
     const { run, fileOf } = await start();
     expect(await run(2)).toEqual(HEALTHY);
-    const manifest = fileOf(/^MANIFEST/);
+    const manifest = fileOf(/MANIFEST/);
     fs.renameSync(manifest, `${manifest}.moved`);
     expect(await run(1)).toEqual(HEALTHY);
     expect(await run(2)).toMatchObject({
@@ -79,12 +77,21 @@ describe('RestartCheck', () => {
     expect((await run(1)).problem).toBeUndefined();
   });
 
-  it('repairs an emptied WAL at the first check, and reports no problem', async () => {
-    const { engine, run, fileOf } = await start();
-    fs.truncateSync(fileOf(/\.log$/));
+  it('repairs an emptied segment at the first check, and reports no problem', async () => {
+    const { store, run, paths } = await start();
+    for (const segment of segmentsIn(paths.resolved)) fs.truncateSync(segment);
     await run(1);
-    expect(await engine.findDamage()).toBeUndefined();
+    expect(await store.findDamage()).toBeUndefined();
     expect(await run(2)).toEqual(HEALTHY);
+  });
+
+  it('rewrites CURRENT and OPTIONS if both are deleted', async () => {
+    const { run, fileOf } = await start();
+    const files = [fileOf(/CURRENT$/), fileOf(/OPTIONS-\d+$/)];
+    for (const file of files) fs.rmSync(file);
+    const rewritten = expect.stringContaining('is rewritten');
+    expect(await run(3)).toEqual({ ...HEALTHY, lines: [rewritten, rewritten] });
+    expect(files.map((file) => fs.existsSync(file))).toEqual([true, true]);
   });
 
   it('rewrites a deleted identity.json', async () => {
@@ -105,7 +112,7 @@ describe('RestartCheck', () => {
 
   it('accepts a directory that was moved and replaced by a link to it', async () => {
     const { paths, run } = await start();
-    for (const path of [paths.engine, paths.resolved]) {
+    for (const path of [join(paths.resolved, 'state-db'), join(paths.resolved, 'raft-log'), paths.resolved]) {
       fs.renameSync(path, `${path}.moved`);
       fs.symlinkSync(`${path}.moved`, path);
     }
@@ -130,7 +137,7 @@ describe('RestartCheck', () => {
 
   it('logs a deleted LOCK as an error, which does not prevent a restart', async () => {
     const { run, fileOf } = await start();
-    fs.rmSync(fileOf(/^LOCK$/));
+    fs.rmSync(fileOf(/state-db.LOCK$/));
     expect(await run(3)).toEqual({
       problem: undefined,
       warnings: [expect.stringContaining('LOCK was deleted')],

@@ -9,9 +9,10 @@ it('RestartCheck warns once if it cannot read the files three times in a row', a
   const clock = new TestClock();
   const warn = vi.fn<(message: string) => void>();
   const check = new RestartCheck({
-    engine: { name: 'classic-level', findDamage: () => Promise.reject(new Error('EACCES')) },
+    store: { findDamage: () => Promise.reject(new Error('EACCES')), repairLog: async () => undefined },
+    engineFiles: { hasLostLock: false, repair: async () => [] },
     identityFile: new KeptIdentityFile(new MemoryIdentityFile()),
-    paths: { configured: 'data', isRelative: true, resolved: 'data', engine: 'data/classic-level' },
+    paths: { configured: 'data', isRelative: true, resolved: 'data' },
     clock,
     logger: { ...silentLogger, warn },
   });

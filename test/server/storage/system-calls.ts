@@ -1,9 +1,9 @@
 /**
  * Checks a member's `strace -f -yy` output for these durability rules:
  *
- *   - A response that contains a value is sent only after the fsync of a file with that value, and of its directory.
+ *   - A response that contains a value is sent only after a synced write of that value, to a file whose name is synced.
  *   - A file is fsynced before it is renamed into place.
- *   - An old WAL file is deleted only after the files that replace it are fsynced.
+ *   - A segment is deleted only after the state of its values is in a synced table, which a synced manifest names.
  */
 import { basename, dirname } from 'node:path';
 
@@ -15,6 +15,9 @@ export interface Order {
   readonly problems: readonly string[];
   /** The values that appeared in a response. */
   readonly answered: ReadonlySet<string>;
+  /** The number of synced writes that contained each value. */
+  readonly syncedWrites: ReadonlyMap<string, number>;
+  readonly deletedSegments: number;
 }
 
 interface File {
@@ -25,6 +28,8 @@ interface File {
   isDirty: boolean;
   /** Whether the directory was fsynced since the file was created or renamed. */
   isNamed: boolean;
+  /** Whether the file was opened with O_DSYNC, so that each write is durable when it returns. */
+  syncsWrites: boolean;
 }
 
 const CALL = /^(\d+) +(\w+)\((.*)$/;
@@ -44,6 +49,10 @@ export function checkSyncOrder(trace: Iterable<string>, folder: string, value: R
 class OrderReader implements Order {
   readonly problems: string[] = [];
   readonly answered = new Set<string>();
+  readonly syncedWrites = new Map<string, number>();
+  deletedSegments = 0;
+  /** The values of synced tables whose manifest was synced after them. */
+  readonly #flushed = new Set<string>();
   readonly #folder: string;
   readonly #value: RegExp;
   readonly #files = new Map<string, File>();
@@ -95,15 +104,28 @@ class OrderReader implements Order {
 
   #opened(args: string): void {
     const [path = ''] = pathsIn(args);
-    if (!args.includes('O_CREAT') || !path.startsWith(`${this.#folder}/`) || this.#files.has(path)) return;
-    this.#files.set(path, { values: new Set(), synced: new Set(), isDirty: false, isNamed: false });
+    if (!path.startsWith(`${this.#folder}/`) || !/O_WRONLY|O_RDWR/.test(args)) return;
+    const isNamed = !args.includes('O_CREAT');
+    const file = this.#files.getOrInsert(path, {
+      values: new Set(),
+      synced: new Set(),
+      isDirty: false,
+      isNamed,
+      syncsWrites: false,
+    });
+    file.syncsWrites = args.includes('O_DSYNC');
   }
 
   #written(path: string, args: string): void {
     const file = this.#files.get(path);
     if (file === undefined) return;
-    file.isDirty = true;
-    for (const [found] of args.matchAll(this.#value)) file.values.add(found);
+    file.isDirty ||= !file.syncsWrites;
+    for (const found of new Set(args.match(this.#value))) {
+      file.values.add(found);
+      if (!file.syncsWrites) continue;
+      file.synced.add(found);
+      this.syncedWrites.set(found, (this.syncedWrites.get(found) ?? 0) + 1);
+    }
   }
 
   /** An fsync covers only what was written before it started. */
@@ -111,13 +133,23 @@ class OrderReader implements Order {
     const file = this.#files.get(path);
     if (file !== undefined) {
       const found = [...file.values];
+      const flushed = path.includes('MANIFEST') && file.isDirty ? this.#durableValues('.sst') : [];
       file.isDirty = false;
-      return () => found.forEach((one) => file.synced.add(one));
+      return () => {
+        for (const one of found) file.synced.add(one);
+        for (const one of flushed) this.#flushed.add(one);
+      };
     }
     const inside = [...this.#files].filter(([name]) => dirname(name) === path);
     return () => {
       for (const [, one] of inside) one.isNamed = true;
     };
+  }
+
+  #durableValues(extension: string): readonly string[] {
+    return [...this.#files].flatMap(([path, { synced, isNamed }]) =>
+      isNamed && path.endsWith(extension) ? [...synced] : [],
+    );
   }
 
   #renamed(args: string, place: number): void {
@@ -131,17 +163,18 @@ class OrderReader implements Order {
 
   #deleted(args: string, place: number): void {
     const [path = ''] = pathsIn(args);
+    const values = this.#files.get(path)?.values ?? new Set();
     this.#files.delete(path);
-    if (!path.endsWith('.log')) return;
-    for (const [other, { isDirty }] of this.#files) {
-      if (isDirty && /\.(sst|ldb)$|MANIFEST/.test(other)) this.#report(place, `${path} goes before ${other} is synced`);
-    }
+    if (!path.endsWith('.seg')) return;
+    this.deletedSegments += 1;
+    const [unflushed] = values.difference(this.#flushed);
+    if (unflushed !== undefined) this.#report(place, `${path} is deleted before ${unflushed} is flushed`);
   }
 
   #sent(args: string, place: number): void {
     for (const [shown] of args.matchAll(this.#value)) {
       this.answered.add(shown);
-      const isKept = [...this.#files.values()].some(({ synced, isNamed }) => isNamed && synced.has(shown));
+      const isKept = this.#flushed.has(shown) || this.#durableValues('.seg').includes(shown);
       if (!isKept) this.#report(place, `${shown} is answered before it is synced`);
     }
   }

@@ -1,7 +1,7 @@
 /** Runs the shop from the packed package against three members, restarts members and workers, and samples all of them. */
-import { copyFile, mkdtemp, rm, symlink } from 'node:fs/promises';
+import { copyFile, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, connect } from '../../../client/index.ts';
 import { type Cluster, withCluster } from '../../harness/cluster.ts';
@@ -56,7 +56,6 @@ export async function soak(options: SoakOptions): Promise<SoakResult> {
   const project = await mkdtemp(join(tmpdir(), 'quorate-soak-'));
   try {
     await unpackPackage(await pack(project), project);
-    await symlink(resolve(import.meta.dirname, '../../../node_modules/rocksdb'), join(project, 'node_modules/rocksdb'));
     const script = join(project, 'shop.mjs');
     await copyFile(join(import.meta.dirname, 'shop.mjs'), script);
     const main = join(project, 'node_modules/quorate/dist/server/quorate.cjs');

@@ -18,9 +18,7 @@ export interface EngineFixture {
   dispose(): Promise<void>;
 }
 
-const SYNC = { sync: true };
-const NO_SYNC = { sync: false };
-const ALL: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };
+export const ALL: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };
 
 export function describeEngine(name: string, setUp: () => Promise<EngineFixture>): void {
   describe(`storage engine contract: ${name}`, () => {
@@ -38,10 +36,10 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       await fixture.dispose();
     });
 
-    const reopen = async (): Promise<void> => {
-      await engine.close();
+    const reopen = async (options = { isReadOnly: false }): Promise<void> => {
+      await Promise.all([engine.flush(), engine.close()]);
       engine = fixture.create();
-      await engine.open();
+      await engine.open(options);
     };
 
     describe('batches and reads', () => {
@@ -50,12 +48,12 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       });
 
       test('a batch puts and deletes in the order of its operations', async () => {
-        await engine.write([put('a', '1'), put('b', '2'), del('a'), put('c', '3'), put('b', '4')], SYNC);
+        await engine.write([put('a', '1'), put('b', '2'), del('a'), put('c', '3'), put('b', '4')]);
         expect(await contents(engine)).toEqual(['b=4', 'c=3']);
       });
 
       test('getMany returns values in key argument order, including missing and repeated keys', async () => {
-        await engine.write([put('a', '1'), put('c', '3')], NO_SYNC);
+        await engine.write([put('a', '1'), put('c', '3')]);
         const values = await engine.getMany([key('c'), key('b'), key('a'), key('c')]);
         expect(values.map(text)).toEqual(['3', undefined, '1', '3']);
         expect(await engine.getMany([])).toEqual([]);
@@ -64,10 +62,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       test('empty and zero-filled values round-trip', async () => {
         const values = [0, 1, 2, 5].map((length) => Buffer.alloc(length));
         const keys = values.map((_, i) => key(`k${i}`));
-        await engine.write(
-          values.map((value, i) => ({ type: 'put', key: at(keys, i), value })),
-          SYNC,
-        );
+        await engine.write(values.map((value, i) => ({ type: 'put', key: at(keys, i), value })));
         await reopen();
         expect(await engine.getMany(keys)).toEqual(values);
         const iterated = await drain(engine.iterate(ALL), 10);
@@ -77,10 +72,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       test('keys and values hold any bytes, and keys sort bytewise', async () => {
         const every = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
         const keys = [[1], [1, 0], [1, 0, 0], [1, 0x7f], [1, 0x80], [1, 0xff], [2]].map((bytes) => Buffer.from(bytes));
-        await engine.write(
-          [...keys].reverse().map((k) => ({ type: 'put', key: k, value: every })),
-          SYNC,
-        );
+        await engine.write([...keys].reverse().map((k) => ({ type: 'put', key: k, value: every })));
         const pairs = await drain(engine.iterate(ALL), 3);
         expect(pairs.map(([k]) => k)).toEqual(keys);
         expect(pairs.every(([, value]) => value.equals(every))).toBe(true);
@@ -88,13 +80,13 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
 
       test('a value of 8 MiB reads back', async () => {
         const value = Buffer.alloc(8 * 1024 * 1024, 'quorate');
-        await engine.write([{ type: 'put', key: key('large'), value }], SYNC);
+        await engine.write([{ type: 'put', key: key('large'), value }]);
         await reopen();
         expect((await engine.get(key('large')))?.equals(value)).toBe(true);
       });
 
       test('mutating a returned buffer does not change the stored value', async () => {
-        await engine.write([put('a', '1')], SYNC);
+        await engine.write([put('a', '1')]);
         (await engine.get(key('a')))?.fill(0x78);
         for (const [, value] of await drain(engine.iterate(ALL), 1)) value.fill(0x78);
         expect(await contents(engine)).toEqual(['a=1']);
@@ -102,8 +94,8 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
     });
 
     describe('order and durability', () => {
-      test('batches take effect in the order of the calls, synced or not', async () => {
-        const writes = Array.from({ length: 300 }, (_, i) => engine.write([put('k', `${i}`)], { sync: i % 3 === 0 }));
+      test('batches take effect in the order of the calls', async () => {
+        const writes = Array.from({ length: 300 }, (_, i) => engine.write([put('k', `${i}`)]));
         await Promise.all(writes);
         expect(text(await engine.get(key('k')))).toBe('299');
       });
@@ -112,7 +104,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         const many = Array.from({ length: 4_500 }, (_, i) => put(`k${i}`, 'first'));
         const deleted = many.slice(2).map(({ key }) => ({ type: 'del', key }) as const);
         let isWritten = false;
-        const written = engine.write([...many, ...deleted, put('k1', 'last')], SYNC).then(() => (isWritten = true));
+        const written = engine.write([...many, ...deleted, put('k1', 'last')]).then(() => (isWritten = true));
         while (!isWritten) expect([undefined, 'last']).toContain(text(await engine.get(key('k1'))));
         await written;
         await reopen();
@@ -121,30 +113,38 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
 
       test('a write is visible to every read made after it resolved', async () => {
         for (let i = 0; i < 50; i += 1) {
-          await engine.write([put('k', `${i}`), put(`k${i}`, 'x')], { sync: i % 2 === 0 });
+          await engine.write([put('k', `${i}`), put(`k${i}`, 'x')]);
           expect(text(await engine.get(key('k')))).toBe(`${i}`);
           expect((await contents(engine)).length).toBe(i + 2);
         }
       });
 
-      test('synced and unsynced writes survive a clean close', async () => {
-        await engine.write([put('a', '1')], SYNC);
-        await engine.write([put('b', '2')], NO_SYNC);
-        await engine.write([put('c', '3')], NO_SYNC);
+      test('flushed writes survive a close', async () => {
+        await engine.write([put('a', '1'), put('b', '2')]);
+        await engine.flush();
+        await engine.write([del('a'), put('c', '3')]);
         await reopen();
-        expect(await contents(engine)).toEqual(['a=1', 'b=2', 'c=3']);
+        expect(await contents(engine)).toEqual(['b=2', 'c=3']);
       });
 
-      test('an empty batch resolves, synced or not', async () => {
-        await engine.write([], SYNC);
-        await engine.write([], NO_SYNC);
-        await engine.write([put('a', '1')], NO_SYNC);
-        await engine.write([], SYNC);
+      test('an empty batch and a flush without writes resolve', async () => {
+        await engine.write([]);
+        await engine.flush();
+        await engine.write([put('a', '1')]);
+        await engine.write([]);
         expect(await contents(engine)).toEqual(['a=1']);
       });
 
+      test('a small batch takes effect after an earlier large one that is still in flight', async () => {
+        const many = Array.from({ length: 4_500 }, (_, i) => put(`k${i}`, 'large'));
+        const writes = [[put('k0', 'before')], many, [put('k4499', 'after')]].map((ops) => engine.write(ops));
+        await engine.flush();
+        expect((await engine.getMany([key('k0'), key('k4499')])).map(text)).toEqual(['large', 'after']);
+        await Promise.all(writes);
+      });
+
       test('close waits for the writes and reads in flight', async () => {
-        const writes = Array.from({ length: 20 }, (_, i) => engine.write([put(`k${i + 10}`, 'x')], SYNC));
+        const writes = Array.from({ length: 20 }, (_, i) => engine.write([put(`k${i + 10}`, 'x')]));
         const reads = Promise.all(Array.from({ length: 20 }, () => engine.get(key('k10'))));
         await reopen();
         await Promise.all(writes);
@@ -155,10 +155,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
 
     describe('iterators', () => {
       beforeEach(async () => {
-        await engine.write(
-          ['a', 'b', 'c', 'd', 'e'].map((k) => put(k, k)),
-          SYNC,
-        );
+        await engine.write(['a', 'b', 'c', 'd', 'e'].map((k) => put(k, k)));
       });
 
       test('ranges are half-open', async () => {
@@ -186,9 +183,9 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
 
       test('an iterator shows the state at its creation, whatever is written afterwards', async () => {
         const iterator = engine.iterate(ALL);
-        await engine.write([del('b'), put('c', 'changed'), put('f', 'new')], SYNC);
+        await engine.write([del('b'), put('c', 'changed'), put('f', 'new')]);
         const first = await iterator.next(1);
-        await engine.write([del('e'), put('aa', 'new')], SYNC);
+        await engine.write([del('e'), put('aa', 'new')]);
         await engine.compactRange(ALL);
         const pairs = [...first, ...(await drain(iterator, 2))];
         expect(pairs.map(([k, v]) => `${text(k)}=${text(v)}`)).toEqual(['a=a', 'b=b', 'c=c', 'd=d', 'e=e']);
@@ -204,10 +201,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       test('next returns smaller pages for large values and skips none', async () => {
         const value = Buffer.alloc(engineLimits.iterateBytesTarget / 2 + 1, 'v');
         const keys = Array.from({ length: 9 }, (_, i) => key(`large${i}`));
-        await engine.write(
-          keys.map((k) => ({ type: 'put', key: k, value })),
-          SYNC,
-        );
+        await engine.write(keys.map((k) => ({ type: 'put', key: k, value })));
         const iterator = engine.iterate({ gte: key('large'), lt: key('largf') });
         let count = 0;
         for (;;) {
@@ -257,6 +251,27 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       });
     });
 
+    describe('read-only mode', () => {
+      test('the engine serves reads, and rejects changes until enableWrites', async () => {
+        await engine.write([put('a', '1')]);
+        await reopen({ isReadOnly: true });
+        expect([text(await engine.get(key('a'))), await contents(engine)]).toEqual(['1', ['a=1']]);
+        await expectCode(engine.write([put('b', '2')]), 'INVALID_ARGUMENT');
+        await expectCode(engine.flush(), 'INVALID_ARGUMENT');
+        await expectCode(engine.compactRange(ALL), 'INVALID_ARGUMENT');
+        await engine.enableWrites();
+        await engine.write([put('c', '3')]);
+        await engine.enableWrites();
+        expect(await contents(engine)).toEqual(['a=1', 'c=3']);
+      });
+
+      test('an engine without data reads as empty, and holds the lock', async () => {
+        await reopen({ isReadOnly: true });
+        expect([await engine.get(key('a')), await contents(engine)]).toEqual([undefined, []]);
+        await expectCode(fixture.create().open({ isReadOnly: true }), 'LOCKED');
+      });
+    });
+
     describe('lifecycle', () => {
       test('every call before open fails with CLOSED', async () => {
         await engine.close();
@@ -295,7 +310,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       });
 
       test('a second instance fails with LOCKED until the first one closes', async () => {
-        await engine.write([put('a', '1')], SYNC);
+        await engine.write([put('a', '1')]);
         const second = fixture.create();
         await expectCode(second.open(), 'LOCKED');
         await expectEveryCallClosed(second);
@@ -320,7 +335,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
           [put('a', '1'), { type: 'del', key: tooLong }],
           [put('a', '1'), { type: 'put', key: key('b'), value: Buffer.alloc(engineLimits.valueBytesMax + 1) }],
         ];
-        for (const batch of badBatches) await expectCode(engine.write(batch, SYNC), 'INVALID_ARGUMENT');
+        for (const batch of badBatches) await expectCode(engine.write(batch), 'INVALID_ARGUMENT');
         for (const bad of [notABuffer, Buffer.alloc(0), tooLong]) {
           await expectCode(engine.get(bad), 'INVALID_ARGUMENT');
           await expectCode(engine.getMany([key('a'), bad]), 'INVALID_ARGUMENT');
@@ -329,14 +344,15 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
           expectThrownCode(() => engine.iterate({ gte: key('a'), lt: bad }), 'INVALID_ARGUMENT');
         }
         expect(await contents(engine)).toEqual([]);
-        await engine.write([put('a', '1')], SYNC);
+        await engine.write([put('a', '1')]);
         expect(await contents(engine)).toEqual(['a=1']);
       });
 
       test('key length, getMany count and page size are accepted up to their limits', async () => {
         const longest = Buffer.alloc(engineLimits.keyBytesMax, 'k');
-        await engine.write([{ type: 'put', key: longest, value: Buffer.from('1') }], SYNC);
+        await engine.write([{ type: 'put', key: longest, value: Buffer.from('1') }]);
         expect(text(await engine.get(longest))).toBe('1');
+        expect(await drain(engine.iterate(ALL), 1)).toEqual([[longest, key('1')]]);
         const keys = Array.from({ length: engineLimits.getKeysMax }, () => key('k'));
         expect((await engine.getMany(keys)).length).toBe(engineLimits.getKeysMax);
         await expectCode(engine.getMany([...keys, key('k')]), 'INVALID_ARGUMENT');
@@ -348,12 +364,15 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         await iterator.close();
       });
 
-      test('a write beyond the queue limit is rejected, and the queued writes succeed', async () => {
-        const count = engineLimits.waitingBatchesMax;
-        const writes = Array.from({ length: count + 1 }, (_, i) => engine.write([put('k', `${i}`)], NO_SYNC));
-        const settled = await Promise.allSettled(writes);
-        expect(settled.filter(({ status }) => status === 'fulfilled').length).toBe(count);
-        expect(text(await engine.get(key('k')))).toBe(`${count - 1}`);
+      test('the bounds of a range are accepted up to the key limit together', async () => {
+        await engine.write([put('b', '1')]);
+        const [gte, lt] = ['a', 'c'].map((letter) => Buffer.alloc(engineLimits.keyBytesMax / 2, letter)) as [
+          Buffer,
+          Buffer,
+        ];
+        expect(await drain(engine.iterate({ gte, lt }), 10)).toEqual([[key('b'), key('1')]]);
+        await engine.compactRange({ gte, lt });
+        expectThrownCode(() => engine.iterate({ gte, lt: Buffer.concat([lt, key('c')]) }), 'INVALID_ARGUMENT');
       });
     });
 
@@ -361,14 +380,12 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       const value = Buffer.alloc(1000, 'v');
       for (let round = 0; round < 4; round += 1) {
         const ops = Array.from({ length: 500 }, (_, i): EngineOp => ({ type: 'put', key: key(`k${i}`), value }));
-        await engine.write(ops, SYNC);
+        await engine.write(ops);
       }
+      await engine.flush();
       const full = await engine.allocatedBytes();
       expect(full).toBeGreaterThan(10_000);
-      await engine.write(
-        Array.from({ length: 499 }, (_, i) => del(`k${i}`)),
-        SYNC,
-      );
+      await engine.write(Array.from({ length: 499 }, (_, i) => del(`k${i}`)));
       await engine.compactRange(ALL);
       await engine.checkFiles(async () => undefined);
       expect((await drain(engine.iterate(ALL), 10)).map(([k]) => text(k))).toEqual(['k499']);
@@ -418,8 +435,10 @@ function expectThrownCode(work: () => unknown, code: EngineErrorCode): void {
 }
 
 async function expectEveryCallClosed(engine: Engine): Promise<void> {
-  await expectCode(engine.write([put('a', '1')], SYNC), 'CLOSED');
-  await expectCode(engine.write([], NO_SYNC), 'CLOSED');
+  await expectCode(engine.write([put('a', '1')]), 'CLOSED');
+  await expectCode(engine.write([]), 'CLOSED');
+  await expectCode(engine.flush(), 'CLOSED');
+  await expectCode(engine.enableWrites(), 'CLOSED');
   await expectCode(engine.get(key('a')), 'CLOSED');
   await expectCode(engine.getMany([key('a')]), 'CLOSED');
   await expectCode(engine.getMany([]), 'CLOSED');
@@ -430,6 +449,7 @@ async function expectEveryCallClosed(engine: Engine): Promise<void> {
     'CLOSED',
   );
   expectThrownCode(() => engine.iterate(ALL), 'CLOSED');
+  expectThrownCode(() => engine.share(ALL, 1), 'CLOSED');
 }
 
 function text(bytes: Buffer | undefined): string | undefined {

@@ -6,19 +6,26 @@ import type { EngineBinding } from '../../../../server/storage/engine/engine-bin
 import { EngineError, type KeyRange } from '../../../../server/storage/engine/engine.ts';
 import { GuardedEngine } from '../../../../server/storage/engine/guarded-engine.ts';
 import { expectCode, put } from './engine.contract.ts';
-import { failureOf, SYNC } from '../member-kit.ts';
+import { failureOf } from '../member-kit.ts';
 
 const ALL: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };
 const KEY = Buffer.from('k');
 
-/** A binding whose calls, except for `open` and `close`, stay pending until the test settles them. */
+/** A binding whose calls, except for those that open and close it, stay pending until the test settles them. */
 class StagedBinding implements EngineBinding {
   readonly name = 'memory';
+  readonly files = undefined;
   readonly calls: string[] = [];
   readonly #pending = new Map<string, PromiseWithResolvers<unknown>>();
 
   async open(): Promise<void> {
     this.calls.push('open');
+  }
+
+  async enableWrites(): Promise<void> {}
+
+  async flush(): Promise<void> {
+    await this.#stage('flush');
   }
 
   async close(): Promise<void> {
@@ -90,7 +97,8 @@ async function flushMicrotasks(): Promise<void> {
 }
 
 const calls: readonly (readonly [string, () => Promise<unknown>])[] = [
-  ['write', () => engine.write([put('k', 'v')], SYNC)],
+  ['write', () => engine.write([put('k', 'v')])],
+  ['flush', () => engine.flush()],
   ['getMany', () => engine.get(KEY)],
   ['compactRange', () => engine.compactRange(ALL)],
   ['allocatedBytes', () => engine.allocatedBytes()],
@@ -131,35 +139,34 @@ describe.each(calls)('a pending storage engine call (%s)', (call, start) => {
   });
 });
 
-test('closing the storage engine waits for writes that are queued but not yet started', async () => {
-  const first = engine.write([put('a', '1')], SYNC);
-  await flushMicrotasks();
-  const second = engine.write([put('b', '1')], SYNC);
-  const closing = engine.close();
-  binding.end('write');
-  await first;
-  await flushMicrotasks();
-  expect(binding.calls).toEqual(['open', 'write', 'write ended', 'write']);
-  binding.end('write');
-  await Promise.all([second, closing]);
-  expect(binding.calls.at(-1)).toBe('close');
-});
+test.each(calls.slice(0, 2))(
+  'after a failed %s, no write, flush or compaction reaches the binding',
+  async (call, start) => {
+    const work = start();
+    binding.fail(call, new EngineError('NO_SPACE', 'the disk is full'));
+    await expectCode(work, 'NO_SPACE');
+    await expectCode(engine.write([put('a', '1')]), 'NO_SPACE');
+    await expectCode(engine.flush(), 'NO_SPACE');
+    await expectCode(engine.compactRange(ALL), 'NO_SPACE');
+    expect(binding.calls).toEqual(['open', call]);
+  },
+);
 
 test('a storage engine instance cannot be opened twice, whether the first open succeeded or failed', async () => {
   await expectCode(engine.open(), 'INVALID_ARGUMENT');
-  const failing = new GuardedEngine({
-    name: 'memory',
-    open: () => Promise.reject(new EngineError('LOCKED', 'in use')),
-    close: () => Promise.reject(new Error('close was called on what never opened')),
-    write: () => binding.write(),
-    getMany: () => binding.getMany(),
-    iterate: () => binding.iterate(),
-    compactRange: () => binding.compactRange(),
-    allocatedBytes: () => binding.allocatedBytes(),
-    checkFiles: () => binding.checkFiles(),
-  });
+  const locked = new StagedBinding();
+  locked.open = () => Promise.reject(new EngineError('LOCKED', 'in use'));
+  const failing = new GuardedEngine(locked);
   await expectCode(failing.open(), 'LOCKED');
   await expectCode(failing.open(), 'CLOSED');
   await expectCode(failing.get(KEY), 'CLOSED');
   await failing.close();
+  expect(locked.calls).toEqual([]);
+});
+
+test('the binding is closed, which releases its lock, if it cannot become writable', async () => {
+  const full = new StagedBinding();
+  full.enableWrites = () => Promise.reject(new EngineError('NO_SPACE', 'the disk is full'));
+  await expectCode(new GuardedEngine(full).open(), 'NO_SPACE');
+  expect(full.calls).toEqual(['open', 'close']);
 });

@@ -1,18 +1,16 @@
 /** Tests that the cleaner deletes a range, and compacts it only if enough was deleted. */
 import { expect, test } from 'vitest';
 import { everyKey } from '../../../../server/storage/codec/keys.ts';
-import type { KeyRange } from '../../../../server/storage/engine/engine.ts';
-import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.ts';
+import { GuardedEngine } from '../../../../server/storage/engine/guarded-engine.ts';
+import { MemoryBinding } from '../../../../server/storage/engine/memory-engine.ts';
 import { RangeCleaner } from '../../../../server/storage/engine/range-cleaner.ts';
 import { drain } from './engine.contract.ts';
-import { SYNC } from '../member-kit.ts';
 
-class CountingEngine extends MemoryEngine {
+class CountingBinding extends MemoryBinding {
   compactions = 0;
 
-  override compactRange(range: KeyRange): Promise<void> {
+  override async compactRange(): Promise<void> {
     this.compactions += 1;
-    return super.compactRange(range);
   }
 }
 
@@ -23,14 +21,14 @@ test.each([
 ])(
   'deleting a key range compacts the storage engine only if the range is large: $compactions compactions for $what',
   async ({ keys, bytes, compactions }) => {
-    const engine = new CountingEngine();
+    const binding = new CountingBinding();
+    const engine = new GuardedEngine(binding);
     await engine.open();
     const value = Buffer.alloc(bytes);
-    for (let key = 0; key < keys; key += 1)
-      await engine.write([{ type: 'put', key: Buffer.from(`l${key}`), value }], SYNC);
+    for (let key = 0; key < keys; key += 1) await engine.write([{ type: 'put', key: Buffer.from(`l${key}`), value }]);
     await new RangeCleaner(engine).clean(everyKey);
     expect(await drain(engine.iterate(everyKey), 100)).toEqual([]);
-    expect(engine.compactions).toBe(compactions);
+    expect(binding.compactions).toBe(compactions);
     await engine.close();
   },
 );

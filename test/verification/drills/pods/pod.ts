@@ -9,9 +9,6 @@ import { createNetwork, deleteNetwork } from './network.ts';
 import { probeResults, pause } from './probing.ts';
 import { type Container, environmentOf, type PodSpec, portOf, type Probe } from './set-spec.ts';
 
-/** Environment variables that stand in for the container image's defaults. */
-export const IMAGE_ENVIRONMENT = { QUORATE_STORAGE_ENGINE: 'classic-level' };
-
 /** Starts the container. Its mounts are private and disappear when its process exits. */
 const START_CONTAINER = `set -e
 volume=$1 path=$2 account=$3 user=$4 group=$5
@@ -182,6 +179,6 @@ function startContainer({ name, spec, volume, logFile, account, environment }: P
     command: 'ip',
     args: ['netns', 'exec', name, ...start, process.execPath, quorateMain, ...container.args],
     logFile,
-    env: { ...IMAGE_ENVIRONMENT, ...environment, ...environmentOf(container, name) },
+    env: { ...environment, ...environmentOf(container, name) },
   });
 }

@@ -10,7 +10,7 @@ import { until } from '../../../harness/cluster.ts';
 import { quorateMain } from '../../../harness/etcd.ts';
 import type { ApiServer } from './api-server.ts';
 import { CLUSTER_DOMAIN, GATEWAY, NAMESPACE } from './isolation.ts';
-import { IMAGE_ENVIRONMENT, Pod } from './pod.ts';
+import { Pod } from './pod.ts';
 import { environmentOf, type SetSpec } from './set-spec.ts';
 
 const run = promisify(execFile);
@@ -137,7 +137,7 @@ export class StatefulSet {
     const [container] = containers;
     const volume = await this.#makeVolume(number);
     const args = [quorateMain, 'restore', backup, ...container.args, `--data-dir=${volume}/data`];
-    const env = { ...process.env, ...IMAGE_ENVIRONMENT, ...environmentOf(container, nameOf(number)) };
+    const env = { ...process.env, ...environmentOf(container, nameOf(number)) };
     await run(process.execPath, args, { env });
     await run('chown', ['-R', `${securityContext.runAsUser}:${securityContext.runAsGroup}`, `${volume}/data`]);
   }
