@@ -9,6 +9,7 @@ import { isOptionName, optionNames, optionsSchema, type OptionName } from './con
 import { classifyEtcdOption, renamedOptions } from './etcd-options.ts';
 import { readFlags, serverFlags } from './flags.ts';
 import { suggestion } from './nearest-name.ts';
+import { removedOptions } from './removed-options.ts';
 import { EMPTY_PASSWORD_FILE } from './root-password.ts';
 import {
   checkOwnVariables,
@@ -76,7 +77,9 @@ class Collection implements Settings {
       return;
     }
     const verdict = classifyEtcdOption(name, value);
-    if (verdict === undefined) this.problems.push(`${source} is unknown${suggestion(name, optionNames)}: see --help`);
+    if (removedOptions.has(name)) this.problems.push(`${source} ${removedOptions.get(name)}`);
+    else if (verdict === undefined)
+      this.problems.push(`${source} is unknown${suggestion(name, optionNames)}: see --help`);
     else (verdict.isRefused ? this.refusals : this.warnings).push(`${source} ${verdict.text}`);
   }
 }
@@ -147,12 +150,13 @@ function collectFlags(args: readonly string[], into: Collection): { action: Give
 function readEnvironment(environment: Environment): Settings {
   const own = new Collection();
   const variables = Object.fromEntries(Object.entries(environment).map(([name, text = '']) => [name, unquote(text)]));
-  for (const name of optionNames) {
+  const names = [...optionNames, ...removedOptions.keys()];
+  for (const name of names) {
     const source = environmentName(name);
     const value = variables[source] ?? '';
     if (value !== '') own.take(name, value, source);
   }
-  const known = [...optionNames, 'config-file'].map((name) => environmentName(name));
+  const known = [...names, 'config-file'].map((name) => environmentName(name));
   const unknown = checkOwnVariables(variables, known);
   own.problems.push(...unknown.problems);
   own.warnings.push(...unknown.warnings);

@@ -139,7 +139,6 @@ export interface ServerConfig {
   readonly pressureCompaction: boolean;
   /** @internal 0 means no quota. */
   readonly quotaBackendBytes: number;
-  /** @internal `auto` uses RocksDB if its native binding loads, and classic-level otherwise. */
   /** @internal The gRPC server that handles client and peer calls. `grpc-js` is `@grpc/grpc-js`. */
   readonly grpcServer: 'builtin' | 'grpc-js';
   /** @internal Whether the web console is served, and who may use its actions. */

@@ -2,6 +2,7 @@
 import { parseArgs } from 'node:util';
 import { isSwitch, optionNames } from './config-options.ts';
 import { etcdFlags } from './etcd-options.ts';
+import { removedOptions } from './removed-options.ts';
 
 /** A `switch` needs no value. A separate `value` must not start with `--`, but a `secret` may. */
 export type FlagKind = 'switch' | 'value' | 'secret';
@@ -9,6 +10,7 @@ export type FlagKind = 'switch' | 'value' | 'secret';
 export const serverFlags: ReadonlyMap<string, FlagKind> = new Map([
   ...etcdFlags.map(([name, isAlone]) => [name, isAlone ? 'switch' : 'value'] as const),
   ...optionNames.map((name) => [name, isSwitch(name) ? 'switch' : 'value'] as const),
+  ...removedOptions.keys().map((name) => [name, 'value'] as const),
   ['config-file', 'value'],
 ]);
 

@@ -37,6 +37,15 @@ async function chartSeeing(template: string, live: object): Promise<string> {
 
 const RENDERED = 'kind: StatefulSet';
 
+it
+  .skipIf(tools === undefined)
+  .each([
+    'extraArgs={--storage-engine=rocksdb}',
+    'extraEnv[0].name=QUORATE_STORAGE_ENGINE,extraEnv[0].value=classic-level',
+  ])('the chart refuses the removed option in %s before it restarts a pod', async (values) => {
+  expect(await outcomeWith(values)).toContain('were removed: delete the setting from extraArgs or extraEnv');
+});
+
 describe.skipIf(tools === undefined)('a chart Service that is published outside Kubernetes', () => {
   const refused = 'without authentication, so anyone';
   const certificates = 'tls.clientSecret=clients';

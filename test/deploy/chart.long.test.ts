@@ -396,7 +396,7 @@ async function renderRestore(given: LiveObjects, ...args: readonly string[]): Pr
     await writeFile(file, text.replace(lookup, 'index ($$.Files.Get "live.json" | fromJson) $1'));
   }
   const defaults =
-    'backup.claimName=backups,restore.file=a.db,extraArgs={--storage-engine=classic-level,--log-level=debug}';
+    'backup.claimName=backups,restore.file=a.db,extraArgs={--data-dir=/var/lib/quorate/other,--log-level=debug}';
   return render(chart, '--skip-tests', '--set', defaults, '--set', values, ...args);
 }
 
@@ -540,7 +540,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
         kind: 'Job',
         spec: {
           template: {
-            spec: { containers: [{ args: ['a.db', '--wait-for-majority=true', '--storage-engine=classic-level'] }] },
+            spec: { containers: [{ args: ['a.db', '--wait-for-majority=true', '--data-dir=/var/lib/quorate/other'] }] },
           },
         },
       },

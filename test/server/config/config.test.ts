@@ -55,7 +55,6 @@ describe('the default server configuration', () => {
       maxTxnOps: 128,
       watchProgressIntervalMs: 60_000,
       quotaBackendBytes: 0,
-      storageEngine: 'auto',
       grpcServer: 'builtin',
       console: 'auto',
       logLevel: 'info',
@@ -192,7 +191,6 @@ const goodValues: readonly GoodValue[] = [
   { flag: 'auto-compaction-retention', value: '1h30m', expected: { keptHistory: { ms: 5_400_000, revisions: 0 } } },
   { flag: 'pressure-compaction', value: 'false', expected: { pressureCompaction: false } },
   { flag: 'quota-backend-bytes', value: '2000000000', expected: { quotaBackendBytes: 2_000_000_000 } },
-  { flag: 'storage-engine', value: 'classic-level', expected: { storageEngine: 'classic-level' } },
   { flag: 'console', value: 'read-only', expected: { console: 'read-only' } },
   { flag: 'grpc-server', value: 'grpc-js', expected: { grpcServer: 'grpc-js' } },
   { flag: 'log-level', value: 'debug', expected: { logLevel: 'debug' } },
@@ -339,7 +337,6 @@ const badValues: readonly (readonly [flag: string, value: string, message: strin
   ['auto-compaction-retention', '-1', 'must be a whole number, or a duration'],
   ['quota-backend-bytes', '2G', 'must be an integer from -9007199254740991 to 9007199254740991'],
   ['quota-backend-bytes', '99999999999999999999', 'must be an integer from -9007199254740991'],
-  ['storage-engine', 'leveldb', 'must be auto, rocksdb or classic-level'],
   ['console', 'yes', 'must be auto, off, read-only or on'],
   ['grpc-server', 'node', 'must be builtin or grpc-js'],
   ['log-level', 'trace', 'must be debug, info, warn or error'],
@@ -395,8 +392,8 @@ describe('parsing of server flags and environment variables', () => {
       name: 'm1',
       checkInvariants: true,
     });
-    const environment = { QUORATE_NAME: '"m1"', QUORATE_MAX_TXN_OPS: ' 7\r', QUORATE_STORAGE_ENGINE: 'RocksDB' };
-    expect(configOf([], environment)).toMatchObject({ name: 'm1', maxTxnOps: 7, storageEngine: 'rocksdb' });
+    const environment = { QUORATE_NAME: '"m1"', QUORATE_MAX_TXN_OPS: ' 7\r', QUORATE_GRPC_SERVER: 'gRPC-JS' };
+    expect(configOf([], environment)).toMatchObject({ name: 'm1', maxTxnOps: 7, grpcServer: 'grpc-js' });
   });
 
   it("accepts etcd's durations, single-dash flags and log level names", () => {
@@ -469,6 +466,17 @@ it('refuses the removed option founding-size as a flag, a variable, a file key a
     expect.stringMatching(/founding-size.* is unknown/),
   ]);
   expect(() => createConfig({ 'founding-size': 2 } as object)).toThrow('founding-size is unknown');
+});
+
+it.each(['auto', 'rocksdb', 'classic-level'])('refuses the removed option storage-engine=%s with advice', (value) => {
+  const removed = (source: string) => [expect.stringContaining(`${source} was removed: delete this setting.`)];
+  expect(problemsOf([`--storage-engine=${value}`])).toEqual(removed('--storage-engine'));
+  expect(problemsOf(['--storage-engine', value])).toEqual(removed('--storage-engine'));
+  expect(problemsOf([], { QUORATE_STORAGE_ENGINE: value })).toEqual(removed('QUORATE_STORAGE_ENGINE'));
+  expect(problemsOf([], { ETCD_STORAGE_ENGINE: value })).toEqual(removed('ETCD_STORAGE_ENGINE'));
+  expect(problemsOf(['--config-file', fileWith(`storage-engine: ${value}`)])).toEqual(removed(':1: storage-engine'));
+  expect(() => createConfig({ 'storage-engine': value } as object)).toThrow('storage-engine was removed');
+  expect(() => configOf([], { QUORATE_STORAGE_ENGINE: '' })).not.toThrow();
 });
 
 describe('the precedence of server options', () => {

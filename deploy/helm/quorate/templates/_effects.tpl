@@ -65,5 +65,8 @@ meets it, and the defaults of the values that depend on it. Templates cannot rea
     {{- $problems = append $problems "The volume \"data\" in extraVolumes has no effect, because that name is the member's claim. Rename or remove it" }}
   {{- end }}
 {{- end }}
+{{- if hasKey (include "quorate.options" $member | fromYaml) "storage-engine" }}
+  {{- $problems = append $problems "--storage-engine and QUORATE_STORAGE_ENGINE were removed: delete the setting from extraArgs or extraEnv. Each member then converts its volume, which 0.11.0 cannot open afterward" }}
+{{- end }}
 {{- with $problems }}{{ fail (join "\n" .) }}{{ end }}
 {{- end -}}

@@ -113,7 +113,7 @@ spec:
             - --small-revisions
             {{- end }}
             {{- range .Values.extraArgs }}
-            {{- if regexMatch "^--(storage-engine|data-dir|peer-service)=" . }}
+            {{- if regexMatch "^--(data-dir|peer-service)=" . }}
             - {{ quote . }}
             {{- end }}
             {{- end }}
