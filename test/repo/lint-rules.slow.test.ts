@@ -23,15 +23,15 @@ const validFiles: Readonly<Record<string, string>> = {
   'package.json': JSON.stringify({
     name: 'scratch',
     type: 'module',
-    dependencies: { rocksdb: '*', zod: '*', '@grpc/grpc-js': '*' },
+    dependencies: { '@harperfast/rocksdb-js': '*', zod: '*', '@grpc/grpc-js': '*' },
     devDependencies: { vitest: '*' },
   }),
   'tsconfig.json': '{ "extends": "./settings.json", "compilerOptions": { "types": [] }, "include": ["."] }',
-  'modules.d.ts': ['node:fs', 'node:http2', 'rocksdb', 'zod', '@grpc/grpc-js']
+  'modules.d.ts': ['node:fs', 'node:http2', 'node:worker_threads', '@harperfast/rocksdb-js', 'zod', '@grpc/grpc-js']
     .map((name) => `declare module '${name}';`)
     .join('\n'),
-  'node_modules/rocksdb/package.json': '{ "main": "index.js" }',
-  'node_modules/rocksdb/index.js': 'module.exports = {};',
+  'node_modules/@harperfast/rocksdb-js/package.json': '{ "main": "index.js" }',
+  'node_modules/@harperfast/rocksdb-js/index.js': 'module.exports = {};',
   'node_modules/zod/package.json': '{ "main": "index.js" }',
   'node_modules/zod/index.js': 'module.exports = {};',
   'node_modules/@grpc/grpc-js/package.json': '{ "main": "index.js" }',
@@ -45,8 +45,10 @@ const validFiles: Readonly<Record<string, string>> = {
   'server/raft/x.ts': "import { x } from '../lib/x.ts';\nexport const raft = x;\nexport type Raft = number;",
   'server/state/x.ts': "import { x } from '../lib/x.ts';\nexport const state = x;\nexport type State = number;",
   'server/watch/x.ts': "import type { State } from '../state/x.ts';\nexport const watch = (): State => 1;",
-  'server/storage/x.ts':
-    "import 'node:fs';\nimport 'rocksdb';\nimport type { Raft } from '../raft/x.ts';\nexport type S = Raft;",
+  'server/storage/x.ts': "import 'node:fs';\nimport type { Raft } from '../raft/x.ts';\nexport type S = Raft;",
+  'server/storage/port.ts': "import type * as Threads from 'node:worker_threads';\nexport type Port = typeof Threads;",
+  'server/storage/engine/rocksdb/database.ts': "import '@harperfast/rocksdb-js';\nexport const database = 1;",
+  'server/storage/engine/rocksdb/worker.ts': "import 'node:worker_threads';\nexport const worker = 1;",
   'server/node/x.ts':
     "import { raft } from '../raft/x.ts';\nimport '../watch/x.ts';\nimport '../storage/x.ts';\nexport const node = raft;",
   'server/member/x.ts': "import { node } from '../node/x.ts';\nexport const member = node;",
@@ -142,7 +144,9 @@ const importViolations: readonly Violation[] = [
   imports('server/member/to-metrics.ts', '../metrics/x.ts', 'metrics-importers'),
   imports('server/metrics/to-rpc.ts', '../rpc/x.ts', 'metrics-imports'),
   imports('server/stats/to-member.ts', '../member/x.ts', 'stats-imports'),
-  imports('server/rpc/to-engine.ts', 'rocksdb', 'engines-behind-storage'),
+  imports('server/storage/engine/to-thread.ts', 'node:worker_threads', 'storage-threads'),
+  imports('server/rpc/to-engine.ts', '@harperfast/rocksdb-js', 'rocksdb-behind-database'),
+  imports('server/storage/engine/rocksdb/to-binding.ts', '@harperfast/rocksdb-js', 'rocksdb-behind-database'),
   imports('server/lib/up.ts', '../server.ts', 'server-imports-inward'),
   imports('server/config.ts', './server.ts', 'entry-point-importers'),
   imports('server/tool.ts', './main.ts', 'entry-point-importers'),
