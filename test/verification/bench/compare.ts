@@ -27,7 +27,7 @@ export interface Load {
   readonly name: string;
   /** The programs that can run this load. */
   readonly programs: readonly Contender['target']['program'][];
-  /** The lowest ratios that are expected, by column title, such as `rocksdb / etcd`. */
+  /** The lowest ratios that are expected, by column title, such as `quorate / etcd`. */
   readonly targets?: Readonly<Record<string, number>> | undefined;
   /** Whether the clients and servers are already warmed up for this load. */
   readonly isWarm?: boolean;

@@ -21,7 +21,7 @@ const JITTER_MS = 200;
 const SLOWER_Z = 2.33;
 /** All three clients send three keepalives per TTL. */
 const KEEPALIVE_MS = (TTL_SECONDS * 1_000) / 3;
-const WITH_OPTION = 'rocksdb, releaseOnDisconnect';
+const WITH_OPTION = 'quorate, releaseOnDisconnect';
 
 /** Sends `fault` to the leader of each contender in turn, and reports the write gaps. */
 export async function leaderReport(contenders: readonly Contender[], fault: Fault, rounds: number): Promise<string> {
@@ -39,8 +39,8 @@ export async function leaderReport(contenders: readonly Contender[], fault: Faul
   return [
     tableOf(title, gaps),
     `The probe writes every ${PROBE_INTERVAL_MS} ms, so no gap can be shorter.`,
-    ...(fault === 'SIGKILL' ? ratioVerdict(title, gaps, 'rocksdb', 'zookeeper', 1 / 2) : []),
-    ...(fault === 'SIGKILL' ? ratioVerdict(title, gaps, 'rocksdb', 'etcd', 1 / 3) : []),
+    ...(fault === 'SIGKILL' ? ratioVerdict(title, gaps, 'quorate', 'zookeeper', 1 / 2) : []),
+    ...(fault === 'SIGKILL' ? ratioVerdict(title, gaps, 'quorate', 'etcd', 1 / 3) : []),
     ...baselineVerdict(title, gaps),
   ].join('\n');
 }
@@ -91,7 +91,7 @@ export async function holderReport(contenders: readonly Contender[], rounds: num
       times.set(WITH_OPTION, await killHolders(contender, { ...settings, releaseOnDisconnect: true }, rounds));
   }
   const title = `SIGKILL of a holder to the next grant, TTL ${TTL_SECONDS} s`;
-  return [tableOf(title, times), ...ratioVerdict(title, times, WITH_OPTION, 'rocksdb', 1 / 10)].join('\n');
+  return [tableOf(title, times), ...ratioVerdict(title, times, WITH_OPTION, 'quorate', 1 / 10)].join('\n');
 }
 
 /** Each holder is a process with its own lock. The kills are spread evenly over the keepalive interval. */
@@ -149,7 +149,7 @@ function ratioVerdict(title: string, samples: Samples, row: string, base: string
 
 /** Election timeouts are random, so a rank test compares the builds. It needs at least eight rounds. */
 function baselineVerdict(title: string, samples: Samples): readonly string[] {
-  const [ours, baseline] = [samples.get('rocksdb'), samples.get('baseline rocksdb')];
+  const [ours, baseline] = [samples.get('quorate'), samples.get('baseline')];
   if (ours === undefined || baseline === undefined || ours.length < 8) return [];
   const z = mannWhitneyZ(ours, baseline);
   const verdict = z <= SLOWER_Z ? 'reached' : 'MISSED ';

@@ -9,12 +9,11 @@ import { startProcess } from '../../harness/process.ts';
 import type { Contender, Detour } from './contender.ts';
 import { startZooKeeper } from './zookeeper.ts';
 
-export const ENGINES = ['rocksdb', 'classic-level'] as const;
-export type System = (typeof ENGINES)[number] | 'etcd' | 'zookeeper' | 'redis';
+export type System = 'quorate' | 'etcd' | 'zookeeper' | 'redis';
 
 export interface Lineup {
   readonly systems: readonly System[];
-  /** Another built checkout, which also runs on each selected engine. */
+  /** Another built checkout, which runs beside `quorate`. */
   readonly baseline: string | undefined;
   /** Replaces the long Raft timeouts of Quorate and etcd. */
   readonly extraArgs?: readonly string[];
@@ -43,11 +42,11 @@ export function startersOf({ systems, baseline, detour, ...args }: Lineup): read
     if (system === 'etcd') return [() => startCluster('etcd', false, { ...shared, program: 'etcd' })];
     const start = (name: string, checkout: string) => async (): Promise<Contender> => {
       const main = join(checkout, 'dist/server/quorate.cjs');
-      const options = { ...shared, program: 'quorate', main, argsOf: () => [`--storage-engine=${system}`] } as const;
+      const options = { ...shared, program: 'quorate', main } as const;
       const contender = await startCluster(name, name === system, options);
       return { ...contender, target: { ...contender.target, checkout } };
     };
-    return [start(system, THIS_CHECKOUT), ...(baseline === undefined ? [] : [start(`baseline ${system}`, baseline)])];
+    return [start(system, THIS_CHECKOUT), ...(baseline === undefined ? [] : [start('baseline', baseline)])];
   });
 }
 

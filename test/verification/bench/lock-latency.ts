@@ -88,7 +88,7 @@ function loadOf({ name, work, leastRatios }: Shape, ms: number, clients: Readonl
     programs: ['quorate', 'etcd', 'zookeeper'],
     targets: {
       ...BASELINE_TARGETS,
-      ...(least !== undefined && { 'rocksdb / zookeeper': least, 'rocksdb / tuned zookeeper': least }),
+      ...(least !== undefined && { 'quorate / zookeeper': least, 'quorate / tuned zookeeper': least }),
     },
     isWarm: true,
     async start(contender): Promise<Run> {

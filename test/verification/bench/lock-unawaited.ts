@@ -3,13 +3,12 @@ import { ClientLoad, type Work } from './client-load.ts';
 import { compare, type Load } from './compare.ts';
 import type { Contender } from './contender.ts';
 import type { DelayedNetwork } from './delayed-network.ts';
-import { ENGINES } from './lineup.ts';
 import { delayedRun, type LatencySchedule, roundTrips, variantsOf } from './lock-latency.ts';
 import { BASELINE_TARGETS } from './lock.ts';
 
 const DEFAULT: Work = { operation: 'request', clients: 1, callers: 1 };
 const UNAWAITED: Work = { ...DEFAULT, operation: 'request, unawaited release' };
-const SPEEDUP_TARGETS = Object.fromEntries(ENGINES.map((engine) => [`${engine} / default ${engine}`, 1.5]));
+const SPEEDUP_TARGETS = { 'quorate / default quorate': 1.5 };
 
 /** A contender with its client process and its load. */
 interface Entry extends Contender {

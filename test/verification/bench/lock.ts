@@ -4,7 +4,7 @@ import { percentile } from '../../integration/e2e/figures.ts';
 import { ClientLoad, machineMs, type Work } from './client-load.ts';
 import type { Load } from './compare.ts';
 import type { Contender } from './contender.ts';
-import { ENGINES, invalidResult } from './lineup.ts';
+import { invalidResult } from './lineup.ts';
 
 const CRASHES = 5;
 const CRASH_TTL_SECONDS = 2;
@@ -13,7 +13,7 @@ const CRASH_WORK: Work = { operation: 'lock', clients: 20, callers: 1 };
 const CRASH_AFTER_MS = 1_500;
 const LATE_MS_MAX = 500;
 /** No load may be more than 10 % slower than with the server and the SDK of `--baseline`. */
-export const BASELINE_TARGETS = Object.fromEntries(ENGINES.map((engine) => [`${engine} / baseline ${engine}`, 0.9]));
+export const BASELINE_TARGETS = { 'quorate / baseline': 0.9 };
 
 const PLAIN_LOADS: readonly Load[] = [
   lockLoad('1 client, 64 locks', { operation: 'lock', clients: 1, callers: 64 }, 5),
@@ -40,7 +40,7 @@ function lockLoad(name: string, work: Work, leastRatio?: number): Load {
   return {
     name,
     programs: ['quorate', 'etcd', 'zookeeper', 'redis'],
-    targets: { ...BASELINE_TARGETS, ...(leastRatio !== undefined && { 'rocksdb / etcd': leastRatio }) },
+    targets: { ...BASELINE_TARGETS, ...(leastRatio !== undefined && { 'quorate / etcd': leastRatio }) },
     start: ({ target }) => ClientLoad.start(target, work),
   };
 }

@@ -5,8 +5,8 @@
  *                       [--seconds 0.5, for the last three parts 1] [--warm-up 60, only for those parts]
  * npm run bench -- overload [--operation lock,semaphore,once,put,add] [--processes 1,4] [--part full,throttled,popular]
  *                           [--load 0.5,1.5,3] [--seconds 12] [--timeout 500] [--baseline CHECKOUT]
- *                           [--only rocksdb,etcd, for popular rocksdb,redis,postgres, also classic-level]
- * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
+ *                           [--only quorate,etcd, for popular quorate,redis,postgres]
+ * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only quorate,etcd,zookeeper]
  *                           [--baseline CHECKOUT]
  * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
  *                           [--member leader|follower] [--route list,address,haproxy,nginx, also haproxy-tcp]
@@ -23,13 +23,13 @@
  * npm run bench -- queue [--part drain,add,latency,schedules] [--jobs 20000] [--schedules 10000]
  *                        [--groups 0,300,10000] [--rounds 3] [--seconds 0.5, for add]
  *                        [--only quorate-1,quorate-3,groupmq,graphile-worker,pg-boss,bullmq]
- * npm run bench -- work-set [--keys 1000,10000] [--workers 10] [--rounds 5] [--only rocksdb, also classic-level]
+ * npm run bench -- work-set [--keys 1000,10000] [--workers 10] [--rounds 5]
  * npm run bench -- fence [--seconds 0.5] [--rounds 9] [--baseline CHECKOUT]
  * npm run bench -- advisory [--seconds 0.5] [--rounds 5] [--warm-up 10]
  * npm run bench -- expiry [--keys 1000000]
  * npm run bench -- duration [--rounds 9]
  * npm run bench -- history [--heap 512]
- * npm run bench -- crash [--only rocksdb|etcd]
+ * npm run bench -- crash [--only quorate|etcd]
  * npm run bench -- tls|auth [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512]
  * npm run bench -- watch [--rounds 3] [--only quorate|etcd]
  * npm run bench -- lease [--seconds 5] [--rounds 3] [--only quorate|etcd]
@@ -43,8 +43,9 @@
  * npm run bench -- console [--minutes 10] [--rounds 15] [--keys 500000] [--part heap,puts,cost]
  * npm run bench -- counting
  *
- * SYSTEMS are `--only rocksdb,classic-level,etcd,zookeeper,redis`, or some of them, and `--baseline CHECKOUT`, which
- * adds another built checkout on the selected engines. `--beside N` adds N busy processes to those benchmarks.
+ * SYSTEMS are `--only quorate,etcd,zookeeper,redis`, or some of them, and `--baseline CHECKOUT`, which
+ * adds another built checkout. `--beside N` adds N busy processes to those benchmarks.
+ * Wherever `--baseline` is accepted, `--baseline previous` builds and uses the previous release.
  *
  * Prints the results and exits with 0, or with 1 if a result would be invalid. With `--profile FOLDER`, every Quorate
  * process writes a .cpuprofile for DevTools. The file name contains the PID, and the leader's PID is printed.
@@ -57,12 +58,13 @@ import { newerEtcdFolder, type Program, requirePeer } from '../../harness/etcd.t
 import { runAdvisory } from './advisory/run.ts';
 import { startWithAuth } from './auth.ts';
 import { runBackups } from './backup.ts';
+import { baselineCheckout } from './baseline.ts';
 import { withBusyProcesses } from './busy-processes.ts';
 import { compare, type Load, type Schedule } from './compare.ts';
 import { runConsoleCost } from './console-cost.ts';
 import { runConsole } from './console.ts';
 import type { Contender, Detour } from './contender.ts';
-import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.ts';
+import { startCluster, startersOf, type System, withContenders } from './lineup.ts';
 import { countingReport } from './counting.ts';
 import { DelayedNetwork } from './delayed-network.ts';
 import { runDuration } from './duration.ts';
@@ -139,13 +141,13 @@ const { positionals, values } = parseArgs({
   },
 });
 
-const baseline = values.baseline === undefined ? undefined : resolve(values.baseline);
+const baseline = values.baseline === undefined ? undefined : await baselineCheckout(values.baseline);
 const profileFolder = values.profile === undefined ? undefined : resolve(values.profile);
 const nodeArgs = profileFolder === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profileFolder];
 
 const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
-  sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
-  unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
+  sdk: () => compareSystems(['quorate', 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
+  unary: () => compareSystems(['quorate', 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
   async lock() {
     const parts = chosen('part', values.part, [
       ...Object.keys(LOCK_LOADS),
@@ -154,7 +156,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
       'loopback',
       'unawaited',
     ]);
-    const systems = chosen<System>('only', values.only, [...ENGINES, 'etcd', 'zookeeper', 'redis']);
+    const systems = chosen<System>('only', values.only, ['quorate', 'etcd', 'zookeeper', 'redis']);
     const loads = parts.flatMap((part) => LOCK_LOADS[part] ?? []);
     const times = schedule(0.5, 5);
     if (loads.length > 0 || parts.includes('handover')) {
@@ -170,12 +172,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     if (parts.includes('unawaited')) await runLockLatency(replicated, new DelayedNetwork(), compareUnawaitedReleases);
   },
   async overload() {
-    const only = chosen('only', values.only ?? 'rocksdb,etcd,redis,postgres', [
-      ...ENGINES,
-      'etcd',
-      'redis',
-      'postgres',
-    ]);
+    const only = chosen('only', values.only ?? 'quorate,etcd,redis,postgres', ['quorate', 'etcd', 'redis', 'postgres']);
     const known = withEtcdInstalled(only.filter((one) => one !== 'postgres').filter((one) => one !== 'redis'));
     const factors = (values.load ?? '0.5,1.5,3').split(',').map((text) => positive('load', text));
     const timeoutMs = positive('timeout', values.timeout ?? '500');
@@ -201,7 +198,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     }
   },
   async failover() {
-    const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd', 'zookeeper']));
+    const systems = withEtcdInstalled(chosen<System>('only', values.only, ['quorate', 'etcd', 'zookeeper']));
     const parts = chosen('part', values.part, ['kill', 'freeze', 'stop', 'holder']);
     const faults = { kill: 'SIGKILL', freeze: 'SIGSTOP', stop: 'SIGTERM' } as const;
     await withContenders(startersOf({ systems, baseline, extraArgs: [], nodeArgs }), async (all) => {
@@ -234,10 +231,10 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     const depth = positive('depth', values.depth ?? '100000');
     const workers = positive('workers', values.workers ?? '32');
     const parts = {
-      primitives: () => reportOn(['rocksdb', 'etcd'], (ours, etcd) => runRecipes(ours, etcd, times)),
-      queue: () => reportOn(['rocksdb', 'zookeeper'], (ours, zookeeper) => runQueue(ours, zookeeper, times)),
-      depth: () => reportOn(['rocksdb', 'rocksdb'], (shallow, deep) => runQueueDepths(shallow, deep, depth, times)),
-      partitions: () => reportOn(['rocksdb'], (ours) => runPartitions(ours, workers, times.rounds)),
+      primitives: () => reportOn(['quorate', 'etcd'], (ours, etcd) => runRecipes(ours, etcd, times)),
+      queue: () => reportOn(['quorate', 'zookeeper'], (ours, zookeeper) => runQueue(ours, zookeeper, times)),
+      depth: () => reportOn(['quorate', 'quorate'], (shallow, deep) => runQueueDepths(shallow, deep, depth, times)),
+      partitions: () => reportOn(['quorate'], (ours) => runPartitions(ours, workers, times.rounds)),
     };
     for (const part of chosen('part', values.part, Object.keys(parts) as (keyof typeof parts)[])) await parts[part]();
   },
@@ -253,9 +250,8 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     }),
   async 'work-set'() {
     const settings = { workers: positive('workers', values.workers ?? '10'), rounds: rounds(5), nodeArgs };
-    const systems = chosen('only', values.only ?? 'rocksdb', ENGINES);
     for (const items of (values.keys ?? '1000,10000').split(',').map((text) => positive('keys', text)))
-      for (const start of startersOf({ systems, baseline: undefined, nodeArgs }))
+      for (const start of startersOf({ systems: ['quorate'], baseline: undefined, nodeArgs }))
         await withContenders([start], async ([one]) =>
           console.log(`${await runWorkSet(one as Contender, { ...settings, items })}\n`),
         );
@@ -264,7 +260,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   duration: async () => console.log(await runDuration(positive('rounds', values.rounds ?? '9'), nodeArgs)),
   history: async () => console.log(await runHistory(positive('heap', values.heap ?? '512'), nodeArgs)),
   async crash() {
-    const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
+    const systems = withEtcdInstalled(chosen<System>('only', values.only, ['quorate', 'etcd']));
     await withContenders(startersOf({ systems, baseline: undefined, nodeArgs }), async (contenders) => {
       for (const contender of contenders) console.log(await crashReport(contender));
     });

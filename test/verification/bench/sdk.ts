@@ -8,12 +8,12 @@ export interface KeyLoads {
 }
 
 const TARGETS: Readonly<Record<string, Load['targets']>> = {
-  'put, 512': { 'rocksdb / etcd': 5 },
-  'get, 512': { 'rocksdb / etcd': 8 },
-  'put, 64': { 'rocksdb / etcd': 4 },
-  'get, 64': { 'rocksdb / etcd': 4 },
-  'put, 1': { 'rocksdb / etcd': 1.25, 'rocksdb / zookeeper': 0.8 },
-  'get, 1': { 'rocksdb / etcd': 1.25 },
+  'put, 512': { 'quorate / etcd': 5 },
+  'get, 512': { 'quorate / etcd': 8 },
+  'put, 64': { 'quorate / etcd': 4 },
+  'get, 64': { 'quorate / etcd': 4 },
+  'put, 1': { 'quorate / etcd': 1.25, 'quorate / zookeeper': 0.8 },
+  'get, 1': { 'quorate / etcd': 1.25 },
 };
 
 export function sdkLoads({ operations, inFlights }: KeyLoads, nodeArgs: readonly string[]): readonly Load[] {

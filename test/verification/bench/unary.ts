@@ -29,7 +29,7 @@ export function unaryLoads({ operations, inFlights }: KeyLoads): readonly Load[]
       operations.map((operation) => ({
         name: `${operation}, ${inFlight}`,
         programs: ['quorate', 'etcd'],
-        targets: operation === 'put' && inFlight === 1024 ? { 'classic-level / etcd': 1 } : undefined,
+        targets: operation === 'put' && inFlight === 1024 ? { 'quorate / etcd': 1 } : undefined,
         start: (contender) => startRun(contender, operation, inFlight),
       })),
     );

@@ -38,7 +38,6 @@ const FRAMEWORK_TESTS = [
   'test/client/integrations/bundlers.long.test.ts',
 ];
 const RUNTIME_TEST = 'test/client/runtimes.long.test.ts';
-const ROCKSDB_TEST = 'test/server/storage/engine/rocksdb-steps.long.test.ts';
 
 export const PARTS: readonly Part[] = [
   {
@@ -68,7 +67,6 @@ export const PARTS: readonly Part[] = [
     steps: ({ seed }) => [testStep(seed, 'long', ['test/compatibility/conformance/gateway-clients.long.test.ts'])],
   },
   { name: 'runtimes', share: 1, steps: ({ seed }) => [testStep(seed, 'long', [RUNTIME_TEST])] },
-  { name: 'rocksdb', share: 10, steps: ({ seed }) => [testStep(seed, 'long', [ROCKSDB_TEST])] },
   { name: 'kubernetes', share: 20, steps: () => [kubernetesStep()] },
   { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
   {
@@ -107,7 +105,7 @@ function processSteps(seed: number): readonly Step[] {
         file.endsWith('.long.test.ts') && (!file.startsWith('verification/sim') || file.endsWith('sim.long.test.ts')),
     )
     .map((file) => join('test', file))
-    .filter((file) => ![...FRAMEWORK_TESTS, RUNTIME_TEST, ROCKSDB_TEST].includes(file))
+    .filter((file) => ![...FRAMEWORK_TESTS, RUNTIME_TEST].includes(file))
     .filter((file) => !WORK_TESTS.includes(file));
   return shuffled(streamOf(seed, 'processes'), files.sort()).map((file) => testStep(seed, 'long', [file]));
 }
