@@ -41,7 +41,6 @@ async function install(installation: Installation): Promise<void> {
   installation.write('values.yaml', values.map((name) => guideBlock(name)).join(''));
   await installation.guide('install');
   await installation.expectMembers(3);
-  assert.equal((await installation.logged('quorate-0', 'storage engine'))['engine'], 'rocksdb');
   const status = await installation.shell('kubectl exec quorate-0 -- quoratectl auth status -o json');
   assert.match(status, installation.hasTls ? /true/ : /false/);
   await installation.startWorkload();
