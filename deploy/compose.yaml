@@ -1,5 +1,4 @@
 # Three members on one machine, for development: docker compose -f deploy/compose.yaml up --wait
-# The first run builds the image, which compiles RocksDB. To skip that, build first with --build-arg ENGINE=classic-level.
 name: quorate
 
 x-member: &member

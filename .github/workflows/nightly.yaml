@@ -14,8 +14,6 @@ jobs:
       fail-fast: false
       matrix:
         tier: [all, nightly]
-        engine: [classic-level, rocksdb]
     uses: ./.github/workflows/tests.yaml
     with:
       tier: ${{ matrix.tier }}
-      engine: ${{ matrix.engine }}

@@ -43,15 +43,11 @@ jobs:
 
   test:
     needs: check
-    strategy:
-      matrix:
-        engine: [classic-level, rocksdb]
     uses: ./.github/workflows/tests.yaml
     with:
       tier: all
-      engine: ${{ matrix.engine }}
 
-  # Each architecture builds on its own runner, because compiling RocksDB under emulation is slow.
+  # Each architecture builds on its own runner, which also tests its native binding of RocksDB.
   image:
     needs: test
     strategy:
@@ -60,7 +56,7 @@ jobs:
           - { arch: amd64, runner: ubuntu-24.04 }
           - { arch: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 60
+    timeout-minutes: 20
     permissions:
       contents: read
       packages: write
@@ -72,9 +68,9 @@ jobs:
         run: |
           docker build --file deploy/docker/Dockerfile --tag "$IMAGE" \
             --build-arg VERSION="${GITHUB_REF_NAME#v}" --build-arg REVISION="$GITHUB_SHA" .
-      - name: Write a key on RocksDB
+      - name: Write a key
         run: |
-          docker run --detach --name member "$IMAGE" --storage-engine=rocksdb
+          docker run --detach --name member "$IMAGE"
           trap 'docker logs member' EXIT
           timeout 60 sh -c 'until docker exec member quoratectl put greeting hello; do sleep 1; done'
       - name: Push

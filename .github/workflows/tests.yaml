@@ -8,10 +8,6 @@ on:
         description: gate, all or nightly
         type: string
         required: true
-      engine:
-        description: The storage engine of new members, classic-level or rocksdb
-        type: string
-        default: classic-level
 
 permissions:
   contents: read
@@ -47,17 +43,14 @@ jobs:
         run: bash .ci/run
       - if: inputs.tier != 'gate'
         run: bash .ci/install "$TIER" && npm ci
-      - if: inputs.engine == 'rocksdb'
-        run: bash scripts/rocksdb.sh
       - if: inputs.tier == 'all'
         run: npm run test:all
       # The part `kubernetes` needs cgroup v1, and the runners have cgroup v2.
-      # The part `benches` needs RocksDB.
       - if: inputs.tier == 'nightly'
-        run: npm run test:nightly -- --skip kubernetes ${{ inputs.engine != 'rocksdb' && '--skip benches' || '' }}
+        run: npm run test:nightly -- --skip kubernetes
       - if: failure() && inputs.tier == 'nightly'
         uses: actions/upload-artifact@v4
         with:
-          name: nightly-${{ inputs.engine }}
+          name: nightly
           path: .nightly
           include-hidden-files: true

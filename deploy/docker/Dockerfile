@@ -2,23 +2,18 @@
 #
 #   docker build -f deploy/docker/Dockerfile -t quorate:0.12.0 .
 #
-# Compiling RocksDB takes about ten minutes on two cores. `--build-arg ENGINE=classic-level` builds an image without it.
 # For a reproducible release build, pin both base images by digest.
 ARG NODE_IMAGE=node:26-trixie-slim
 ARG BASE_IMAGE=debian:trixie-slim
 
-FROM $NODE_IMAGE AS engine
-WORKDIR /engine
-COPY deploy/docker/rocksdb ./
-ARG ENGINE=rocksdb
-RUN sh build.sh "$ENGINE"
-
-# The build output is JavaScript and classic-level ships bindings for all platforms, so these stages need no emulation.
-FROM --platform=$BUILDPLATFORM $NODE_IMAGE AS modules
+# This stage runs on the target platform, for which npm picks RocksDB's native binding. npm ignores a failed download of that
+# optional package, so the last command loads it. Both base images must have the same C library.
+FROM $NODE_IMAGE AS modules
 WORKDIR /build
 COPY package.json package-lock.json ./
-RUN npm ci --omit=dev --omit=optional --omit=peer
+RUN npm ci --omit=dev --omit=peer && node -e 'require("@harperfast/rocksdb-js")'
 
+# The build output is JavaScript, so this stage needs no emulation.
 FROM --platform=$BUILDPLATFORM $NODE_IMAGE AS code
 WORKDIR /build
 COPY . .
@@ -34,7 +29,6 @@ FROM $BASE_IMAGE
 COPY --from=node /usr/local/bin/node /usr/local/bin/node
 # Node.js needs this library, and the base image lacks it.
 COPY --from=node /usr/lib/*-linux-gnu/libatomic.so.1 /usr/lib/
-COPY --from=engine /engine/node_modules /usr/lib/quorate/node_modules
 COPY --from=modules /build/node_modules /usr/lib/quorate/node_modules
 COPY --from=code /build/package.json /build/LICENSE /usr/lib/quorate/
 COPY --from=code /build/dist /usr/lib/quorate/dist

@@ -1,7 +1,6 @@
 /**
  * Executes the Dockerfile without a container engine. Each stage is a folder, the build context holds exactly the files that the
  * ignore file lets through, and the entry point runs on this Node.js. The base images are not tested.
- * The build uses ENGINE=classic-level, because compiling RocksDB takes minutes. test/verification/kubernetes builds the full image.
  */
 import { execFile } from 'node:child_process';
 import { globSync } from 'node:fs';
@@ -45,7 +44,7 @@ interface Stage {
  * So outside the nightly search, a plain `npm ci` is validated with a dry run, and `prepare` compiles with the checkout's packages.
  */
 async function runScript(script: string, cwd: string, PATH: string): Promise<void> {
-  const env = { ...npmEnvironment(), ...preferNpmCache, PATH, ENGINE: 'classic-level' };
+  const env = { ...npmEnvironment(), ...preferNpmCache, PATH };
   const reusesPackages = !isNightly && script.startsWith('npm ci &&');
   if (reusesPackages) {
     await run('npm', ['ci', '--dry-run', '--ignore-scripts'], { cwd, env });
@@ -137,6 +136,6 @@ it.runIf(needsLinuxX64())(
     await run('quoratectl', ['backup', 'save', backup, '--timeout', '60s'], inImage);
     const restored = join(scratch, 'restored');
     await run('quorate', ['restore', backup, `--data-dir=${restored}`], inImage);
-    expect(await readdir(restored)).toContain('classic-level');
+    expect(await readdir(restored)).toContain('state-db');
   },
 );

@@ -65,12 +65,13 @@ it('the Kubernetes pod for restoring a backup exits with 0 on SIGTERM', async ()
   expect(await once(pod, 'exit')).toEqual([0, null]);
 });
 
-it('the image compiles the RocksDB version that the server is tested with', async () => {
-  const pinned = async (file: string) => /"rocksdb": "([\d.]+)"/.exec(await read(file))?.[1];
-  const version = await pinned('../package.json');
-  expect(await pinned('docker/rocksdb/package.json')).toBe(version);
-  const { packages } = JSON.parse(await read('docker/rocksdb/package-lock.json'));
-  expect(packages['node_modules/rocksdb'].version).toBe(version);
+it("the lock file has RocksDB's binding for every platform, so that the image builds on amd64 and arm64", async () => {
+  const { packages } = JSON.parse(await read('../package-lock.json'));
+  const bindings = Object.keys(packages['node_modules/@harperfast/rocksdb-js'].optionalDependencies);
+  expect(bindings).toEqual(
+    expect.arrayContaining(['x64', 'arm64'].map((cpu) => `@harperfast/rocksdb-js-linux-${cpu}-glibc`)),
+  );
+  expect(bindings.filter((name) => packages[`node_modules/${name}`] === undefined)).toEqual([]);
 });
 
 it.runIf(requirePeer('actionlint'))('actionlint accepts every workflow', async () => {

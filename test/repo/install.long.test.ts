@@ -78,7 +78,7 @@ describe.skipIf(newer === '').each(installations)('quorate from $from', ({ from,
     await followGettingStarted(project, { HOME: scratch, PATH });
   });
 
-  it('runs a member on classic-level, and the programs of the overview', async () => {
+  it('runs a member on RocksDB, and the programs of the overview', async () => {
     const [spec] = await planMembers(1, project);
     if (spec === undefined) throw new Error('one member was planned');
     const logFile = join(project, 'member.log');
@@ -86,7 +86,7 @@ describe.skipIf(newer === '').each(installations)('quorate from $from', ({ from,
     const member = await startProcess({ command, args: memberArguments(spec), logFile, env: { PATH } });
     try {
       await untilServing(member, spec.endpoint);
-      expect(await readdir(spec.dataDir)).toContain('classic-level');
+      expect(await readdir(spec.dataDir)).toContain('state-db');
       // libuv's thread pool has 16 threads, and V8 adds more.
       expect((await readdir(`/proc/${member.pid}/task`)).length).toBeGreaterThan(16);
       const output = async (word: string): Promise<string> => {

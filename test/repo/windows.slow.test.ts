@@ -10,8 +10,6 @@ import { ANY_PORTS } from '../harness/ports.ts';
 
 /** Windows refuses to sync a directory, or a file that was opened for reading only. */
 async function imitateWindows(): Promise<void> {
-  // Load the native binding first, because its choice depends on `process.platform`.
-  await import('classic-level');
   const handle = await open(import.meta.filename);
   await handle.close();
   const prototype: FileHandle = Object.getPrototypeOf(handle);

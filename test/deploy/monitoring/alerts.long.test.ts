@@ -37,7 +37,7 @@ describe.skipIf(!requirePeer('quorate', 'promtool'))('the Prometheus alerts', ()
     cluster = await Cluster.start({
       program: 'quorate',
       nodeArgs: ['--import', preload],
-      extraArgs: ['--storage-engine=classic-level', '--election-timeout=3000', `--quota-backend-bytes=${QUOTA_BYTES}`],
+      extraArgs: ['--election-timeout=3000', `--quota-backend-bytes=${QUOTA_BYTES}`],
     });
     client = await connect(cluster.members.map(({ spec }) => spec.endpoint));
   });

@@ -1,16 +1,28 @@
 /**
- * Preload for `node --import`: delays each synced write by 600 ms while the file named by QUORATE_TEST_SLOW_DISK
- * exists.
+ * Preload for `node --import`: delays each write to a segment of the log by 600 ms while the file named by
+ * QUORATE_TEST_SLOW_DISK exists.
  */
-import { existsSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
-import { ClassicLevel } from 'classic-level';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 
 const SYNC_MS = 600;
 const sign = process.env['QUORATE_TEST_SLOW_DISK'] ?? '';
-const write = ClassicLevel.prototype._batch;
+const { open, write } = fs;
+/** The descriptors that `open` has last returned for a segment. */
+const segments = new Set();
 
-ClassicLevel.prototype._batch = async function slowBatch(operations, options) {
-  await write.call(this, operations, options);
-  if (options.sync === true && existsSync(sign)) await delay(SYNC_MS);
+fs.open = (path, ...args) => {
+  const done = args.pop();
+  open(path, ...args, (error, descriptor) => {
+    if (String(path).endsWith('.seg')) segments.add(descriptor);
+    else segments.delete(descriptor);
+    done(error, descriptor);
+  });
 };
+
+fs.write = (descriptor, ...args) => {
+  if (segments.has(descriptor) && fs.existsSync(sign)) setTimeout(write, SYNC_MS, descriptor, ...args);
+  else write(descriptor, ...args);
+};
+
+syncBuiltinESMExports();
