@@ -20,7 +20,7 @@ export interface MemberReport {
   readonly version: string;
   /** The Node.js version. */
   readonly runtime: string;
-  /** The storage engine: `rocksdb`, `classic-level` or `memory`. */
+  /** The storage engine: `rocksdb` or `memory`. A member of 0.11.0 may also report `classic-level`. */
   readonly engine: string;
   readonly upMs: number;
   readonly wallTimeMs: number;

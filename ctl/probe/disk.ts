@@ -1,4 +1,4 @@
-/** Measures the latency of synced writes, imitating a member's write-ahead log. */
+/** Measures the latency of synced writes, imitating a member's log. */
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Times, summarizeLatencies } from './times.ts';

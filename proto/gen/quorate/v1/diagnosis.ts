@@ -71,7 +71,7 @@ export interface LookResponse {
   version: string;
   /** The Node.js version. */
   runtime: string;
-  /** The storage engine: rocksdb, classic-level or memory. */
+  /** The storage engine: rocksdb or memory. A member of 0.11.0 may also report classic-level. */
   engine: string;
   /** The time since the member started serving. */
   upMs: bigint;
