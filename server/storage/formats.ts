@@ -10,7 +10,7 @@
  */
 import type { Engine } from './engine/engine.ts';
 
-export const FIRST_FORMAT = 1;
+const FIRST_FORMAT = 1;
 const LEVEL_FORMAT = 2;
 
 /** The newest snapshot format that this release reads. */

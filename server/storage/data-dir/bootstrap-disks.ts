@@ -73,7 +73,7 @@ export function firstNumberOf(bootstrapDisks: BootstrapDisks): number {
 }
 
 /** Returns whether all initial members requested small revisions. */
-export function hasSmallRevisions(bootstrapDisks: BootstrapDisks): boolean {
+function hasSmallRevisions(bootstrapDisks: BootstrapDisks): boolean {
   return bootstrapDisks.size > 0 && [...bootstrapDisks.values()].every((disk) => disk.includes(`${SMALL_MARK}@`));
 }
 

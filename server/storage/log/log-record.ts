@@ -4,14 +4,15 @@ import * as logProto from '../../../proto/gen/quorate/internal/log.ts';
 import { safeInteger } from '../../lib/integers.ts';
 import { ReusedWriter } from '../../lib/reused-writer.ts';
 import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.ts';
-import type { Entry, HardState, LogIndex, SnapshotMeta } from '../../raft/types.ts';
+import type { Entry, HardState, LogIndex, NodeId, SnapshotMeta } from '../../raft/types.ts';
 import { hardStateFrom, hardStateMessage, snapshotMetaFrom, snapshotMetaMessage } from '../codec/codec.ts';
 import { decodeEntry, entrySize, writeEntry } from '../codec/entry-codec.ts';
-import type { MemberIdentity } from '../data-dir/identity.ts';
 import type { StoreVersion } from '../formats.ts';
 import { FRAME_HEADER_BYTES, frameBytes } from './segment-format.ts';
 
-export interface LogMetadata extends MemberIdentity, StoreVersion {
+export interface LogMetadata extends StoreVersion {
+  readonly clusterId: bigint;
+  readonly memberId: NodeId;
   readonly boot: number;
   /** The copy of the state that is in use. */
   readonly generation: number;
