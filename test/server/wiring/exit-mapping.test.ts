@@ -28,6 +28,7 @@ test.each([
   ],
   [new EngineError('UNSUPPORTED', 'no binding'), 'storageUnavailable', 'no binding'],
   [new EngineError('IO', 'EIO'), 'storageWriteFailed', 'EIO'],
+  [new InvariantError('a bug'), 'invariantBroken', 'a bug'],
 ])('the startup error "%s" maps to the exit reason %s', (error, reason, message) => {
   expect(startFailure(error)).toMatchObject({ name: 'FatalError', reason, message, cause: error });
 });
@@ -55,7 +56,7 @@ test.each([
 });
 
 test('the mapping of startup errors to exit reasons passes an unrecognized error through unchanged', () => {
-  const error = new InvariantError('a bug');
+  const error = new TypeError('a bug');
   expect(startFailure(error)).toBe(error);
 });
 
