@@ -1,4 +1,5 @@
 /** One member of a test cluster: its disk, which survives restarts, and the real services that run on it. */
+import { FEATURE_LEVEL } from '../server/lib/feature-level.ts';
 import { silentLogger as logger } from '../server/lib/logger.ts';
 import type { Random } from '../server/lib/random.ts';
 import { Tokens } from '../server/member/auth/tokens.ts';
@@ -7,6 +8,7 @@ import { TransportTap } from '../server/member/diagnosis/transport-tap.ts';
 import { KvMember } from '../server/member/kv-member.ts';
 import { createMemberServices } from '../server/member/member-services.ts';
 import { rebuildState } from '../server/node/apply/rebuild.ts';
+import { replayCommitted } from '../server/node/apply/replay.ts';
 import type { NodeObserver } from '../server/node/node-deps.ts';
 import type { NodeOptions } from '../server/node/options.ts';
 import { RaftNode } from '../server/node/raft-node.ts';
@@ -21,9 +23,8 @@ import type { TestMember } from './api.ts';
 import type { MemberProcess, PeerNetwork } from './peer-network.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Timeline } from './timeline.ts';
-import { drawCut, VirtualDisk } from './virtual/disk.ts';
+import { drawCrash, VirtualDisk } from './virtual/disk.ts';
 import { between, streamOf } from './virtual/draws.ts';
-import { simEngine } from './virtual/engine.ts';
 import { SimIdentityFile } from './virtual/identity-file.ts';
 import { plainDiagnosis } from './virtual/plain-diagnosis.ts';
 import { plainSecrets as secrets } from './virtual/plain-secrets.ts';
@@ -87,7 +88,7 @@ export class MemberHost implements TestMember {
     this.#deps = deps;
     this.#random = streamOf(deps.seed, this.name);
     const none = (): undefined => undefined;
-    this.#disk = new VirtualDisk(deps.scheduler.time, {
+    const behavior = {
       writeMs: () => between(this.#random, 0.05, 0.2),
       syncMs: () => between(this.#random, 0.5, 2),
       readMs: () => 0.2,
@@ -95,7 +96,9 @@ export class MemberHost implements TestMember {
       syncError: none,
       reached: none,
       readOvertaken: none,
-    });
+    };
+    const random = streamOf(deps.seed, `disk of ${this.name}`);
+    this.#disk = new VirtualDisk({ time: deps.scheduler.time, behavior, random });
   }
 
   get process(): SimProcess | undefined {
@@ -138,7 +141,7 @@ export class MemberHost implements TestMember {
   kill(): void {
     if (this.#current === undefined) return;
     this.#end(this.#current, 'crashes');
-    this.#disk.cut(this.#random, drawCut(this.#random));
+    this.#disk.crash(drawCrash(this.#random));
   }
 
   start(): void {
@@ -165,8 +168,10 @@ export class MemberHost implements TestMember {
     const clock = process;
     const random = this.#random;
     const clusterId = 1n;
+    const fail = (cause: unknown): void => scheduler.fail(new Error(`${this.name} failed`, { cause }));
     const store = await openMemberStore({
-      engine: simEngine(this.#disk, process),
+      ...this.#disk.mount(process),
+      onFailure: fail,
       identityFile: this.#identityFile.as(process, this.#disk),
       identity: { clusterId, memberId: this.id },
       bootstrap: {
@@ -174,6 +179,18 @@ export class MemberHost implements TestMember {
         members: ids.map((id) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}:2380`], clientUrls: [] })),
       },
     });
+    const stored = await store.load();
+    const machine = await rebuildState(store);
+    // The member may have crashed after it stored a commit index, and before any member applied those entries.
+    const replayObserver: Pick<NodeObserver, 'applying' | 'applied'> = {
+      applying: () => undefined,
+      applied: ({ kind }, { grantNames, events }) => {
+        if (grantNames !== undefined) timeline.locksChanged(machine, grantNames, kind);
+        timeline.keysChanged(events);
+      },
+    };
+    const replay = { store, machine, knownLevel: FEATURE_LEVEL, observer: replayObserver };
+    const loaded = await replayCommitted(stored, replay);
     const transport = new TransportTap(peers.transportOf(current));
     const observer: NodeObserver = {
       applying: () => undefined,
@@ -190,15 +207,15 @@ export class MemberHost implements TestMember {
       clock,
       random,
       options: NODE_OPTIONS,
-      loaded: await store.load(),
-      machine: await rebuildState(store),
+      loaded,
+      machine,
       rebuild: () => rebuildState(store),
     });
     node.onEvents((events) => timeline.keysChanged(events));
     node.onLeadershipChange(({ leader, term }) => {
       if (leader === this.id) timeline.leaderElected(this.name, term);
     });
-    void node.fatal.then(({ error }) => scheduler.fail(new Error(`${this.name} failed`, { cause: error })));
+    void node.fatal.then(({ error }) => fail(error));
     const { electionMs } = NODE_OPTIONS;
     const kv = new KvMember(node, store, clock, clusterId);
     const { leases, sessions, grants, auth } = createMemberServices({

@@ -10,9 +10,9 @@ export class SimIdentityFile {
 
   as(process: SimProcess, disk: VirtualDisk): IdentityFile {
     return {
-      read: () => disk.read(process, () => this.#text),
+      read: () => disk.device.read(process, () => this.#text),
       write: (text) =>
-        disk.read(process, () => {
+        disk.device.read(process, () => {
           this.#text = text;
         }),
     };
