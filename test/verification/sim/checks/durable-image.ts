@@ -1,24 +1,21 @@
 /**
- * The decoded durable contents of one member's disk: the hard state, log and applied index that survive any power cut.
- * It is updated as batches become durable, with the same codecs that startup uses.
+ * The decoded durable contents of one member's disk: the hard state, log and applied index that survive any crash. It
+ * follows the log's records and the engine's batches as they become durable, without the code that recovers the log.
  */
-import type { ByteString } from '../../../../server/lib/bytes.ts';
-import { bytesFrom } from '../../../../server/lib/bytes.ts';
+import { crc32 } from 'node:zlib';
 import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta, Term } from '../../../../server/raft/types.ts';
-import * as codec from '../../../../server/storage/codec/codec.ts';
-import type { EngineOp } from '../../../../server/storage/engine/engine.ts';
-import { appliedSubkey, logIndexOf, metaKey, stateSubkey } from '../../../../server/storage/codec/keys.ts';
-import type { AppliedPoint } from '../../../../server/storage/member-store.ts';
+import { decodeApplied } from '../../../../server/storage/codec/codec.ts';
+import { appliedSubkey, STATE_SUBKEY_START, stateSubkey } from '../../../../server/storage/codec/keys.ts';
 import { openRecord } from '../../../../server/storage/codec/record.ts';
+import type { EngineOp } from '../../../../server/storage/engine/engine.ts';
+import { decodeLogRecord, type LogMetadata, type LogRecord } from '../../../../server/storage/log/log-record.ts';
+import * as format from '../../../../server/storage/log/segment-format.ts';
+import type { AppliedPoint } from '../../../../server/storage/member-store.ts';
+import type { LogFiles } from '../../../../testing/virtual/log-files.ts';
 
-const META_PREFIX = 0x6d;
-const LOG_PREFIX = 0x6c;
-const STATE_PREFIX = 0x73;
-const GENERATION_STEP = 2 ** 32;
-
-/** Decodes stored log entries with a cache, because all members store the same entries and decoding is slow. */
-export interface EntryDecoder {
-  entryOf(index: LogIndex, key: Buffer, record: Buffer): Entry;
+/** Receives each entry that becomes durable. */
+export interface EntryRegistry {
+  register(entry: Entry): void;
 }
 
 /** A log index whose entry was written or deleted. */
@@ -28,66 +25,75 @@ export interface LogChange {
   readonly before: Term | undefined;
 }
 
-export class DurableImage {
-  readonly #decoder: EntryDecoder;
-  #changes: LogChange[] = [];
-  /** The term of each stored entry, keyed by generation and index. */
-  readonly #terms = new Map<number, Term>();
-  #hardStateRecord: Buffer | undefined;
-  #hardState: HardState | undefined;
-  #activeRecord: Buffer | undefined;
-  #active: codec.ActiveGeneration | undefined;
-  readonly #appliedRecords = new Map<number, Buffer>();
-  #lastIndex: LogIndex = 0;
+/** A record of the log, with its place in a segment. */
+export interface Frame {
+  readonly record: LogRecord;
+  readonly start: number;
+  readonly end: number;
+}
 
-  constructor(decoder: EntryDecoder) {
-    this.#decoder = decoder;
+export class DurableImage {
+  readonly #entries: EntryRegistry;
+  #changes: LogChange[] = [];
+  readonly #terms = new Map<LogIndex, Term>();
+  #hardState: HardState = { term: 0, vote: 0n, commit: 0 };
+  #metadata: LogMetadata | undefined;
+  #lastIndex: LogIndex = 0;
+  /** The flushed applied record of each generation. */
+  readonly #appliedRecords: Map<number, Buffer>;
+  /** The place after the last record that was read. */
+  #cursor = { segment: 1, offset: format.SEGMENT_HEADER_BYTES };
+
+  constructor(entries: EntryRegistry, appliedRecords = new Map<number, Buffer>()) {
+    this.#entries = entries;
+    this.#appliedRecords = appliedRecords;
   }
 
-  /** Builds the image that a member would load from `table`. */
-  static of(table: ReadonlyMap<ByteString, Buffer>, decoder: EntryDecoder): DurableImage {
-    const image = new DurableImage(decoder);
-    for (const [key, value] of table) image.#put(bytesFrom(key), value);
-    image.#findLast();
+  /** Returns an image with the same state, whose log is read again from the files that exist now. */
+  reread(files: LogFiles): DurableImage {
+    const image = new DurableImage(this.#entries, this.#appliedRecords);
+    for (const segment of segmentsOf(files)) {
+      if (!hasRecord(files.durable(format.segmentName(segment)))) continue;
+      image.#cursor = { segment, offset: format.SEGMENT_HEADER_BYTES };
+      image.#readSegment(files);
+    }
     return image;
   }
 
-  /** False until the member's first startup has been written to the disk. */
+  /** False until the member's first startup has created the log. */
   get isBooted(): boolean {
-    return this.#hardStateRecord !== undefined && this.#activeRecord !== undefined;
+    return this.#metadata !== undefined;
   }
 
+  /** The hard state of the last record. The sync mark may have a higher commit index. */
   get hardState(): HardState {
-    if (this.#hardStateRecord === undefined) return { term: 0, vote: 0n, commit: 0 };
-    this.#hardState ??= codec.decodeHardState(openRecord(metaKey.hardState, this.#hardStateRecord, 'the hard state'));
     return this.#hardState;
   }
 
   get logStart(): SnapshotMeta {
-    return this.#activePoint.logStart;
+    return this.#metadata?.logStart ?? NO_LOG_START;
   }
 
+  /** The copy of the state that the log names. */
   get generation(): number {
-    return this.#activePoint.generation;
+    return this.#metadata?.generation ?? 0;
   }
 
   get lastIndex(): LogIndex {
     return this.#lastIndex;
   }
 
-  /** The stored applied index, revision and configuration. Undefined before the first startup. */
+  /** The flushed applied index, revision and configuration. Undefined before the first startup. */
   get applied(): AppliedPoint | undefined {
     const record = this.#appliedRecords.get(this.generation);
-    if (record === undefined) return undefined;
-    return codec.decodeApplied(openRecord(appliedSubkey, record, 'the applied point'));
+    return record && decodeApplied(openRecord(appliedSubkey, record, 'the applied point'));
   }
 
   /** Returns the term of the entry at `index`. It also works for the index just before the first entry. */
   termAt(index: LogIndex): Term | undefined {
-    const { logStart, generation } = this.#activePoint;
+    const { logStart } = this;
     if (index === logStart.index) return logStart.term;
-    if (index < logStart.index) return undefined;
-    return this.#terms.get(generation * GENERATION_STEP + index);
+    return index < logStart.index ? undefined : this.#terms.get(index);
   }
 
   /** Returns whether the disk has this entry, or a snapshot that covers its index. */
@@ -95,95 +101,89 @@ export class DurableImage {
     return index <= this.logStart.index || this.termAt(index) === term;
   }
 
-  /**
-   * Returns the log changes since the last call, in order. They span all generations, so use `termAt` for the result.
-   */
+  /** Returns the log changes since the last call, in order. Use `termAt` for the result. */
   takeChanges(): readonly LogChange[] {
     const changes = this.#changes;
     if (changes.length > 0) this.#changes = [];
     return changes;
   }
 
-  apply(ops: readonly EngineOp[]): void {
+  /** Reads the records that have become durable since the last call, and returns their number. */
+  readLog(files: LogFiles): number {
+    let count = this.#readSegment(files);
+    // The log continues in the next segment as soon as that one has a record.
+    while (count === 0 && hasRecord(files.durable(format.segmentName(this.#cursor.segment + 1)))) {
+      this.#cursor = { segment: this.#cursor.segment + 1, offset: format.SEGMENT_HEADER_BYTES };
+      count = this.#readSegment(files);
+    }
+    return count;
+  }
+
+  flushed(ops: readonly EngineOp[]): void {
     for (const op of ops) {
-      if (op.type === 'put') this.#put(op.key, op.value);
-      else this.#delete(op.key);
+      const { key } = op;
+      if (key.length !== APPLIED_KEY_BYTES || !stateSubkey(key).equals(appliedSubkey)) continue;
+      const generation = key.readUInt32BE(1);
+      if (op.type === 'put') this.#appliedRecords.set(generation, op.value);
+      else this.#appliedRecords.delete(generation);
     }
   }
 
-  /** Recomputes `lastIndex`. Call it after applying all batches of one sync. */
-  settle(): void {
-    const { generation, logStart } = this.#activePoint;
-    const has = (index: LogIndex): boolean => this.#terms.has(generation * GENERATION_STEP + index);
-    this.#lastIndex = Math.max(this.#lastIndex, logStart.index);
-    while (this.#lastIndex > logStart.index && !has(this.#lastIndex)) this.#lastIndex -= 1;
-    while (has(this.#lastIndex + 1)) this.#lastIndex += 1;
-  }
-
-  get #activePoint(): codec.ActiveGeneration {
-    if (this.#activeRecord === undefined) return NOTHING;
-    this.#active ??= codec.decodeActive(openRecord(metaKey.active, this.#activeRecord, 'the active generation'));
-    return this.#active;
-  }
-
-  #put(key: Buffer, value: Buffer): void {
-    switch (key[0]) {
-      case LOG_PREFIX: {
-        const index = logIndexOf(key);
-        const { term } = this.#decoder.entryOf(index, key, value);
-        const place = generationOf(key) * GENERATION_STEP + index;
-        this.#changes.push({ index, before: this.#terms.get(place) });
-        this.#terms.set(place, term);
-        return;
-      }
-      case STATE_PREFIX:
-        if (key.length === STATE_KEY_BYTES && stateSubkey(key).equals(appliedSubkey)) {
-          this.#appliedRecords.set(generationOf(key), value);
-        }
-        return;
-      case META_PREFIX:
-        this.#putMeta(key, value);
-        return;
-      default:
-        throw new Error(`a record under the unknown key ${key.toString('hex')}`);
+  #readSegment(files: LogFiles): number {
+    const { segment, offset } = this.#cursor;
+    const frames = framesOf(files.durable(format.segmentName(segment)), offset);
+    for (const { record, end } of frames) {
+      this.#apply(record);
+      this.#cursor.offset = end;
     }
+    return frames.length;
   }
 
-  #putMeta(key: Buffer, value: Buffer): void {
-    if (key.equals(metaKey.hardState)) {
-      if (this.#hardStateRecord?.equals(value) === true) return;
-      this.#hardStateRecord = value;
-      this.#hardState = undefined;
-    } else if (key.equals(metaKey.active)) {
-      this.#activeRecord = value;
-      this.#active = undefined;
+  #apply({ hardState, checkpoint, entries, lastIndex }: LogRecord): void {
+    this.#hardState = hardState;
+    this.#metadata = checkpoint?.metadata ?? this.#metadata;
+    for (const entry of entries) {
+      this.#entries.register(entry);
+      this.#changes.push({ index: entry.index, before: this.#terms.get(entry.index) });
+      this.#terms.set(entry.index, entry.term);
     }
-  }
-
-  #delete(key: Buffer): void {
-    if (key[0] === LOG_PREFIX) {
-      const index = logIndexOf(key);
-      const place = generationOf(key) * GENERATION_STEP + index;
-      this.#changes.push({ index, before: this.#terms.get(place) });
-      this.#terms.delete(place);
-    } else if (key.length === STATE_KEY_BYTES && stateSubkey(key).equals(appliedSubkey)) {
-      this.#appliedRecords.delete(generationOf(key));
+    for (let index = lastIndex + 1; index <= this.#lastIndex; index += 1) {
+      this.#changes.push({ index, before: this.#terms.get(index) });
+      this.#terms.delete(index);
     }
-  }
-
-  #findLast(): void {
-    this.#lastIndex = this.logStart.index;
-    this.settle();
+    this.#lastIndex = lastIndex;
   }
 }
 
-const NOTHING: codec.ActiveGeneration = {
-  generation: 0,
-  logStart: { index: 0, term: 0, conf: { voters: [], learners: [] } },
-};
+const NO_LOG_START: SnapshotMeta = { index: 0, term: 0, conf: { voters: [], learners: [] } };
+const APPLIED_KEY_BYTES = STATE_SUBKEY_START + appliedSubkey.length;
 
-const STATE_KEY_BYTES = 5 + appliedSubkey.length;
+/** Returns the numbers of the durable segments in ascending order. */
+export function segmentsOf(files: LogFiles): readonly number[] {
+  return files.durableNames.flatMap((name) => format.segmentNumber(name) ?? []).sort((a, b) => a - b);
+}
 
-function generationOf(key: Buffer): number {
-  return key.readUInt32BE(1);
+/** Decodes the complete records of a segment from `offset` on. */
+export function framesOf(segment: Buffer | undefined, offset = format.SEGMENT_HEADER_BYTES): readonly Frame[] {
+  const frames: Frame[] = [];
+  for (let start = offset, payload = payloadAt(segment, start); payload !== undefined; ) {
+    const end = start + format.frameBytes(payload.length);
+    frames.push({ record: decodeLogRecord(payload), start, end });
+    start = end;
+    payload = payloadAt(segment, start);
+  }
+  return frames;
+}
+
+function hasRecord(segment: Buffer | undefined): boolean {
+  return payloadAt(segment, format.SEGMENT_HEADER_BYTES) !== undefined;
+}
+
+/** Returns undefined for unused space and for a torn record. */
+function payloadAt(segment: Buffer | undefined, start: number): Buffer | undefined {
+  if (segment === undefined || start + format.FRAME_HEADER_BYTES > segment.length) return undefined;
+  const size = segment.readUInt32BE(start);
+  if (size === 0) return undefined;
+  const padded = segment.subarray(start + format.FRAME_HEADER_BYTES, start + format.frameBytes(size));
+  return crc32(padded) === segment.readUInt32BE(start + 4) ? Buffer.from(padded.subarray(0, size)) : undefined;
 }

@@ -2,36 +2,20 @@
  * All entries that were ever durable on any member, by term and index. Checks Raft's Log Matching property: a term and
  * index identify one entry, which always has the same predecessor.
  */
-import type { Entry, EntryId, LogIndex, Term } from '../../../../server/raft/types.ts';
-import { decodeStored } from '../../../../server/storage/codec/codec.ts';
-import { decodeEntry } from '../../../../server/storage/codec/entry-codec.ts';
-import { openRecord } from '../../../../server/storage/codec/record.ts';
-import type { EntryDecoder } from './durable-image.ts';
+import type { Entry, EntryId, Term } from '../../../../server/raft/types.ts';
+import type { EntryRegistry } from './durable-image.ts';
 import type { Report } from './check-report.ts';
 
 const STEP = 2 ** 32;
 
-export class Entries implements EntryDecoder {
+export class Entries implements EntryRegistry {
   readonly #report: Report;
-  /** Decoding cache, keyed by index and record checksum. */
-  readonly #byRecord = new Map<number, Entry>();
   readonly #byId = new Map<number, Entry>();
   /** For each entry, the term of its predecessor. */
   readonly #before = new Map<number, Term>();
 
   constructor(report: Report) {
     this.#report = report;
-  }
-
-  entryOf(index: LogIndex, key: Buffer, record: Buffer): Entry {
-    const fingerprint = index * STEP + record.readUInt32BE(0);
-    const known = this.#byRecord.get(fingerprint);
-    if (known !== undefined) return known;
-    const what = `log entry ${index}`;
-    const entry = this.#register(decodeStored(decodeEntry, openRecord(key, record, what, index), what, index));
-    if (entry.index !== index) this.#report('entry-identity', `${what} is stored as entry ${entry.index}`);
-    this.#byRecord.set(fingerprint, entry);
-    return entry;
   }
 
   get({ term, index }: EntryId): Entry | undefined {
@@ -54,16 +38,12 @@ export class Entries implements EntryDecoder {
     }
   }
 
-  #register(entry: Entry): Entry {
+  register(entry: Entry): void {
     const key = entry.term * STEP + entry.index;
     const known = this.#byId.get(key);
-    if (known === undefined) {
-      this.#byId.set(key, entry);
-      return entry;
-    }
-    if (known.kind !== entry.kind || !Buffer.from(known.data).equals(entry.data)) {
+    if (known === undefined) this.#byId.set(key, entry);
+    else if (known.kind !== entry.kind || Buffer.compare(known.data, entry.data) !== 0) {
       this.#report('entry-identity', `two different entries have the ID ${entry.term}/${entry.index}`);
     }
-    return known;
   }
 }

@@ -47,10 +47,11 @@ export class LogChecks {
       if (image.termAt(index + 1) !== undefined) this.#checkFollows(id, image, index + 1);
     }
     this.#checkHardState(id, image);
+    if (image.logStart.index !== this.#promised.get(id)?.startIndex) this.checkPointers(id, image);
   }
 
-  /** Checks a disk after a power cut. `before` is what was durable before the cut. */
-  cut(id: NodeId, image: DurableImage, before: DurableImage): void {
+  /** Checks a disk after a kill or a power cut. `before` has the log that was durable before. */
+  crashed(id: NodeId, image: DurableImage, before: DurableImage): void {
     image.takeChanges();
     const { index: start } = image.logStart;
     for (let index = start + 1; index <= image.lastIndex; index += 1) this.#checkFollows(id, image, index);
@@ -106,11 +107,15 @@ export class LogChecks {
     this.#promised.set(id, { term, vote, startIndex: logStart.index, appliedIndex });
   }
 
-  /** Checks that a starting member has loaded exactly what is on its disk. */
+  /** Checks that a starting member has loaded exactly what is on its disk, and has applied its stored commit index. */
   checkStart(id: NodeId, image: DurableImage, status: RaftStatus): void {
-    const { hardState, logStart, lastIndex, applied } = image;
-    const is = [status.term, status.vote, status.startIndex, status.lastIndex, status.appliedIndex];
-    const should = [hardState.term, hardState.vote, logStart.index, lastIndex, applied?.index];
+    const { hardState, logStart, lastIndex } = image;
+    if (status.appliedIndex !== hardState.commit) {
+      const text = `has applied ${status.appliedIndex}, but its stored commit index is ${hardState.commit}`;
+      this.#report('starts-applied', `m${id} ${text}`);
+    }
+    const is = [status.term, status.vote, status.startIndex, status.lastIndex, status.commitIndex];
+    const should = [hardState.term, hardState.vote, logStart.index, lastIndex, hardState.commit];
     if (is.join() === should.join()) return;
     this.#report('starts-from-disk', `m${id} starts with ${is.join(', ')}; on its disk are ${should.join(', ')}`);
   }

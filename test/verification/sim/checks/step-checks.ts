@@ -223,8 +223,13 @@ export class StepChecks {
     }
   }
 
-  cut(id: NodeId, image: DurableImage, before: DurableImage): void {
-    this.#logs.cut(id, image, before);
+  flushed(id: NodeId, image: DurableImage): void {
+    this.#logs.checkPointers(id, image);
+    this.#membership.checkApplied(id, image);
+  }
+
+  crashed(id: NodeId, image: DurableImage, before: DurableImage): void {
+    this.#logs.crashed(id, image, before);
   }
 
   /** Checks the Log Matching property for the uncommitted entries in a member's memory. */

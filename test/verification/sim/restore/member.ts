@@ -1,10 +1,12 @@
 /** A member of a restore drill. It is no host of the `World`, whose checks assume that a disk never returns to a copy. */
 import { restoreMember } from '../../../../server/backup/restore-member.ts';
+import { FEATURE_LEVEL } from '../../../../server/lib/feature-level.ts';
 import { silentLogger } from '../../../../server/lib/logger.ts';
 import { NodeGrantMember } from '../../../../server/member/grant-member.ts';
 import { KvMember } from '../../../../server/member/kv-member.ts';
 import { rebuildState } from '../../../../server/node/apply/rebuild.ts';
-import type { Fatal } from '../../../../server/node/fatal.ts';
+import { replayCommitted } from '../../../../server/node/apply/replay.ts';
+import { diskFailure, type Fatal } from '../../../../server/node/fatal.ts';
 import { termFloorAt } from '../../../../server/node/options.ts';
 import type { PeerMessage } from '../../../../server/node/ports.ts';
 import { RaftNode } from '../../../../server/node/raft-node.ts';
@@ -15,10 +17,10 @@ import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity
 import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.ts';
 import { openMemberStore } from '../../../../server/storage/open-member-store.ts';
 import type { MemberProcess, PeerNetwork } from '../../../../testing/peer-network.ts';
-import { VirtualDisk } from '../../../../testing/virtual/disk.ts';
+import { drawCrash, VirtualDisk } from '../../../../testing/virtual/disk.ts';
 import { streamOf } from '../../../../testing/virtual/draws.ts';
-import { simEngine } from '../../../../testing/virtual/engine.ts';
 import { SimProcess } from '../../../../testing/virtual/process.ts';
+import { drawSegmentSizes } from '../plan/draw-segment-sizes.ts';
 import { CLUSTER_ID, type World } from '../world/world.ts';
 
 const START_DATE = Date.UTC(2027, 0);
@@ -31,14 +33,10 @@ export interface MemberDeps {
   readonly onFatal: (member: RestoredMember, fatal: Fatal) => void;
 }
 
-class Volume extends VirtualDisk {
-  constructor(world: World, id: bigint, source?: Volume) {
-    super(
-      world.time,
-      world.conditions.behaviorOf(id, () => undefined),
-    );
-    for (const [key, value] of source?.entries('') ?? []) this.set(key, value);
-  }
+function newVolume({ time, conditions, plan: { seed } }: World, id: bigint): VirtualDisk {
+  const behavior = conditions.behaviorOf(id, () => undefined);
+  const random = streamOf(seed, `disk contents ${id} ${time.now}`);
+  return new VirtualDisk({ time, behavior, random, segmentSizes: drawSegmentSizes(seed) });
 }
 
 export class RestoredMember {
@@ -47,19 +45,21 @@ export class RestoredMember {
     | undefined;
   readonly #deps: MemberDeps;
   readonly #identityFile = new MemoryIdentityFile();
-  #volume: Volume;
+  #volume: VirtualDisk;
   #current: MemberProcess | undefined;
   readonly id: bigint;
 
   constructor(id: bigint, deps: MemberDeps) {
     this.id = id;
     this.#deps = deps;
-    this.#volume = new Volume(deps.world, id);
+    this.#volume = newVolume(deps.world, id);
   }
 
   /** Copies the disk, and returns a function that ends the member and restores the copy. */
   copy(): () => void {
-    const copy = new Volume(this.#deps.world, this.id, this.#volume);
+    const copy = newVolume(this.#deps.world, this.id);
+    copy.log.copyFrom(this.#volume.log);
+    copy.state.copyFrom(this.#volume.state);
     return () => {
       this.kill();
       this.#volume = copy;
@@ -81,7 +81,8 @@ export class RestoredMember {
     const leased = new LeasedKeys();
     await restoreMember({
       backup: new BoltReader((position, bytes) => file.subarray(position, position + bytes)),
-      newEngine: () => simEngine(this.#volume, process),
+      newDisk: () => this.#volume.mount(process),
+      refuseLocked: () => Promise.resolve(),
       identityFile: this.#identityFile,
       identity: { clusterId: CLUSTER_ID, memberId: this.id },
       members: [recordOf(this.id)],
@@ -98,6 +99,8 @@ export class RestoredMember {
   kill(): void {
     if (this.#current === undefined) return;
     this.#current.process.end();
+    const { plan, time } = this.#deps.world;
+    this.#volume.crash(drawCrash(streamOf(plan.seed, `crash ${this.id} ${time.now}`)));
     this.#deps.peers.processEnded(this.#current);
     this.#current = this.running = undefined;
   }
@@ -109,7 +112,8 @@ export class RestoredMember {
     this.#current = peers.processStarted(this.id, clock);
     const transport = peers.transportOf(this.#current);
     const store = await openMemberStore({
-      engine: simEngine(this.#volume, clock),
+      ...this.#volume.mount(clock),
+      onFailure: (error) => onFatal(this, diskFailure(error)),
       identityFile: this.#identityFile,
       identity: { clusterId: CLUSTER_ID, memberId: this.id },
       bootstrap: {
@@ -117,12 +121,14 @@ export class RestoredMember {
         members: voters.map(recordOf),
       },
     });
-    const loaded = await store.load();
+    const stored = await store.load();
+    const machine = await rebuildState(store);
+    const loaded = await replayCommitted(stored, { store, machine, knownLevel: FEATURE_LEVEL });
     const node = new RaftNode({
       store,
       loaded,
       clock,
-      machine: await rebuildState(store),
+      machine,
       rebuild: () => rebuildState(store),
       transport: { ...transport, send: (to, message) => (isLost(message) ? undefined : transport.send(to, message)) },
       random: streamOf(world.plan.seed, `member ${this.id} ${world.time.now}`),

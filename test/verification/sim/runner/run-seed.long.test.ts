@@ -82,11 +82,14 @@ describe('over several simulator runs', () => {
 
 /** A broken disk that, from its 20th sync on, reports success without making anything durable. */
 class SyncIgnoringDisk extends SimDisk {
-  #syncs = 0;
-
-  protected override sync(): void {
-    this.#syncs += 1;
-    if (this.#syncs < 20) super.sync();
+  constructor(...parts: ConstructorParameters<typeof SimDisk>) {
+    super(...parts);
+    const syncRange = this.log.syncRange.bind(this.log);
+    let syncs = 0;
+    this.log.syncRange = (...range) => {
+      syncs += 1;
+      if (syncs < 20) syncRange(...range);
+    };
   }
 }
 

@@ -7,7 +7,7 @@ import { EngineError } from '../../../../server/storage/engine/engine.ts';
 import { between, chance, longTail, streamOf } from '../../../../testing/virtual/draws.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { Plan } from '../plan/plan-types.ts';
-import type { DiskBehavior, WriteMoment } from '../../../../testing/virtual/disk.ts';
+import type { DiskBehavior, WriteMoment } from '../../../../testing/virtual/device.ts';
 
 const BASE_MS = { write: 0.1, sync: 1.5, read: 0.2 } as const;
 /** Probabilities and delays at fault strength 1. */
@@ -59,7 +59,7 @@ export class DiskConditions {
       writeMs: () => this.#latency(random, BASE_MS.write),
       syncMs: () => this.#latency(random, BASE_MS.sync) + (this.#syncDelays.get(id)?.() ?? 0),
       readMs: () => this.#readLatency(random),
-      writeError: () => this.#writeError(id),
+      writeError: (needsSpace) => this.#writeError(id, needsSpace),
       syncError: () => this.#syncError(id),
       reached,
       readOvertaken: () => {
@@ -83,8 +83,8 @@ export class DiskConditions {
     return BASE_MS.read + between(random, 0, strength * WORST.readMs);
   }
 
-  #writeError(id: NodeId): EngineError | undefined {
-    if (this.#full.has(id)) {
+  #writeError(id: NodeId, needsSpace: boolean): EngineError | undefined {
+    if (needsSpace && this.#full.has(id)) {
       this.#counts.add('diskFull');
       return new EngineError('NO_SPACE', 'the simulated disk is full');
     }

@@ -273,7 +273,7 @@ export class Faults {
   #crashAll(random: Random): void {
     this.#world.faults.add('crashAll');
     for (const host of this.#world.hosts.values()) {
-      if (host.incarnation === undefined) host.disk.cut(random, drawCut(random));
+      if (host.incarnation === undefined) host.disk.crash(drawCut(random));
       else this.#world.end(host.incarnation, drawCut(random), 'loses power');
     }
     const downMsMax = pick(random, [100, 1000, 5000]);

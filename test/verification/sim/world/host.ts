@@ -18,7 +18,7 @@ import type { KvEndpoint } from './kv-endpoint.ts';
 import type { SimProcess } from '../../../../testing/virtual/process.ts';
 import type { ServedGrants } from './served-grants.ts';
 import type { SessionEndpoint } from './session-endpoint.ts';
-import type { WriteMoment } from '../../../../testing/virtual/disk.ts';
+import type { WriteMoment } from '../../../../testing/virtual/device.ts';
 import type { SimDisk } from './sim-disk.ts';
 import type { SimIdentityFile } from '../../../../testing/virtual/identity-file.ts';
 import type { Watched } from '../checks/step-checks.ts';

@@ -256,7 +256,7 @@ export class QuietPhase {
 
   async #allIdle(): Promise<string | undefined> {
     const areAllIdle = (): boolean =>
-      this.#configured.every(({ host, running }) => isIdle(running) && host.disk.openIterators === 0);
+      this.#configured.every(({ host, running }) => isIdle(running) && host.disk.state.openIterators === 0);
     const { requestTimeoutMs } = this.#members[0]?.running.node ?? { requestTimeoutMs: 0 };
     const maxMs = IDLE_MS_MAX + (2 * requestTimeoutMs) / SLOWEST_CLOCK;
     return (await this.#world.until(areAllIdle, maxMs, 20)) ? undefined : 'a member still has pending work';
@@ -274,7 +274,7 @@ export class QuietPhase {
     if (!(await world.until(isEqual, IDLE_MS_MAX, 20))) return 'the members do not converge';
     world.thorough();
     for (const { host } of this.#configured) {
-      if (host.disk.hasFailed)
+      if (host.disk.isBroken)
         world.report('failed-disk-stops', `m${host.id} keeps running although its disk has failed`);
     }
     this.#checkMembers();

@@ -1,64 +1,65 @@
-/** A virtual disk that also keeps a decoded image of its durable contents for the checks, and whose bits can flip. */
-import type { ByteString } from '../../../../server/lib/bytes.ts';
-import type { Random } from '../../../../server/lib/random.ts';
-import type { EngineOp } from '../../../../server/storage/engine/engine.ts';
-import { type DiskBehavior, VirtualDisk } from '../../../../testing/virtual/disk.ts';
-import type { VirtualTime } from '../../../../testing/virtual/time.ts';
-import { DurableImage, type EntryDecoder } from '../checks/durable-image.ts';
+/** A virtual disk that also keeps a decoded image of its durable contents for the checks. */
+import { type CutKind, type DiskOptions, VirtualDisk } from '../../../../testing/virtual/disk.ts';
+import { DurableImage, type EntryRegistry } from '../checks/durable-image.ts';
 
 export interface DiskEvents {
-  /** Called after a sync has added `blocks` blocks to the durable `image`. */
-  synced(image: DurableImage, blocks: number): void;
-  /** Called after a power cut. `image` is what survived, and `before` is what was durable before the cut. */
-  cut(image: DurableImage, before: DurableImage): void;
+  /** Called after a sync has added `records` records of the log to the durable `image`. */
+  synced(image: DurableImage, records: number): void;
+  /** Called after a flush has added `batches` batches of the engine to the durable `image`. */
+  flushed(image: DurableImage, batches: number): void;
+  /** Called after a kill or a power cut. `image` is what survived, and `before` has the log that was durable before. */
+  crashed(image: DurableImage, before: DurableImage): void;
   mix(number: number): void;
 }
 
 export class SimDisk extends VirtualDisk {
-  /** The contents that are certain to survive a power cut. */
+  /** The contents that are certain to survive a crash. */
   image: DurableImage;
   readonly #events: DiskEvents;
-  readonly #decoder: EntryDecoder;
-  /** A bit was flipped on purpose, so the contents are no longer checked. */
-  #isCorrupt = false;
+  #isChecked = true;
 
-  constructor(time: VirtualTime, behavior: DiskBehavior, events: DiskEvents, decoder: EntryDecoder) {
-    super(time, behavior);
+  constructor(options: DiskOptions, events: DiskEvents, entries: EntryRegistry) {
+    super(options);
     this.#events = events;
-    this.#decoder = decoder;
-    this.image = new DurableImage(decoder);
+    this.image = new DurableImage(entries);
+    // The second word of a frame and the first word of a state record are checksums of their contents.
+    this.log.onWrite = (frame) => events.mix(frame.readInt32BE(4));
+    this.state.onWrite = (ops) => {
+      events.mix(ops.length);
+      for (const op of ops) if (op.type === 'put' && op.value.length >= 4) events.mix(op.value.readInt32BE(0));
+    };
+    this.log.onSync = () => {
+      const records = this.#isChecked ? this.image.readLog(this.log) : 0;
+      if (records > 0) events.synced(this.image, records);
+    };
+    this.state.onFlush = (batches) => {
+      if (!this.#isChecked) return;
+      for (const ops of batches) this.image.flushed(ops);
+      events.flushed(this.image, batches.length);
+    };
   }
 
-  /** Silently flips one random bit of the value stored under `key`. */
-  flipBit(key: ByteString, random: Random): void {
-    const corrupt = Buffer.from(this.stored(key) ?? []);
-    if (corrupt.length === 0) return;
-    this.#isCorrupt = true;
-    const at = random.below(corrupt.length);
-    corrupt.writeUInt8(corrupt.readUInt8(at) ^ (1 << random.below(8)), at);
-    this.set(key, corrupt);
+  /** Whether an operation has failed since the disk was last opened. */
+  get hasFailed(): boolean {
+    return this.device.errors.length > 0;
   }
 
-  protected override afterWrite(ops: readonly EngineOp[]): void {
-    this.#events.mix(ops.length);
-    for (const op of ops) if (op.type === 'put') this.#events.mix(checksumOf(op.value));
+  /** Whether the member must stop. It may continue on a full disk, on which only a spare segment was not created. */
+  get isBroken(): boolean {
+    return this.device.errors.some(({ code }) => code !== 'NO_SPACE');
   }
 
-  protected override afterSync(durable: readonly { readonly ops: readonly EngineOp[] }[]): void {
-    for (const { ops } of durable) this.image.apply(ops);
-    this.image.settle();
-    this.#events.synced(this.image, durable.length);
-  }
-
-  protected override afterCut(contents: ReadonlyMap<ByteString, Buffer>): void {
-    if (this.#isCorrupt) return;
+  override crash(cut?: CutKind): number {
+    const lost = super.crash(cut);
+    if (!this.#isChecked) return lost;
     const before = this.image;
-    this.image = DurableImage.of(contents, this.#decoder);
-    this.#events.cut(this.image, before);
+    this.image = before.reread(this.log);
+    this.#events.crashed(this.image, before);
+    return lost;
   }
-}
 
-/** Returns the checksum of a stored record: its first four bytes, which cover its key and contents. */
-function checksumOf(record: Buffer): number {
-  return record.length < 4 ? record.length : record.readInt32BE(0);
+  /** Freezes the image, before the contents are corrupted on purpose. */
+  endChecks(): void {
+    this.#isChecked = false;
+  }
 }

@@ -6,7 +6,7 @@
 import type { LogFields, Logger } from '../../../../server/lib/logger.ts';
 import type { Random } from '../../../../server/lib/random.ts';
 import { KvMember } from '../../../../server/member/kv-member.ts';
-import type { Fatal } from '../../../../server/node/fatal.ts';
+import { diskFailure, type Fatal } from '../../../../server/node/fatal.ts';
 import type { NodeOptions } from '../../../../server/node/options.ts';
 import type { PeerMessage, PeerTransport } from '../../../../server/node/ports.ts';
 import { FirstElection } from '../../../../server/membership/first-election.ts';
@@ -15,6 +15,7 @@ import { RaftNode } from '../../../../server/node/raft-node.ts';
 import { Tokens } from '../../../../server/member/auth/tokens.ts';
 import { createMemberServices } from '../../../../server/member/member-services.ts';
 import { rebuildState } from '../../../../server/node/apply/rebuild.ts';
+import { replayCommitted } from '../../../../server/node/apply/replay.ts';
 import type { ConfState, NodeId } from '../../../../server/raft/types.ts';
 import type { MemberInfo } from '../../../../server/state/model/result.ts';
 import { EngineError } from '../../../../server/storage/engine/engine.ts';
@@ -27,6 +28,7 @@ import { drawMemberAheadMs } from '../plan/draw-member-clocks.ts';
 import { addressOfMember, ClientNetwork } from './client-network.ts';
 import { DiskConditions } from './disk-conditions.ts';
 import { KvEndpoint } from './kv-endpoint.ts';
+import { drawSegmentSizes } from '../plan/draw-segment-sizes.ts';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.ts';
 import { hasSnapshotReplay } from '../plan/draw-snapshot-replay.ts';
 import { ignoresCrowds } from '../plan/draw-crowd.ts';
@@ -46,9 +48,8 @@ import type { CrashMoment, DiscoveredMembers, Incarnation, Running, Host } from 
 import { SimProcess } from '../../../../testing/virtual/process.ts';
 import { leaseHolders, type Plan } from '../plan/plan-types.ts';
 import type { Violation } from '../runner/seed-result.ts';
-import { type CutKind, type DiskBehavior, drawCut } from '../../../../testing/virtual/disk.ts';
+import { type CutKind, drawCrash } from '../../../../testing/virtual/disk.ts';
 import { type DiskEvents, SimDisk } from './sim-disk.ts';
-import { simEngine } from '../../../../testing/virtual/engine.ts';
 import { ServedGrants } from './served-grants.ts';
 import { Releases } from './releases.ts';
 import { SessionEndpoint } from './session-endpoint.ts';
@@ -57,23 +58,17 @@ import { SimNetwork } from './sim-network.ts';
 import { type PeerProcess, SnapshotStreams } from '../../../../testing/virtual/snapshot-streams.ts';
 import { StepChecks } from '../checks/step-checks.ts';
 import type { LeaseChecksOptions } from '../checks/leases.ts';
-import type { EntryDecoder } from '../checks/durable-image.ts';
 import { Trace } from './trace.ts';
 import { UNITS_PER_MS, VirtualTime } from '../../../../testing/virtual/time.ts';
 import { WatchEndpoint } from './watch-endpoint.ts';
 import type { Target } from './workload-deps.ts';
 
-export type MakeDisk = (
-  time: VirtualTime,
-  behavior: DiskBehavior,
-  events: DiskEvents,
-  decoder: EntryDecoder,
-) => SimDisk;
+type DiskParts = ConstructorParameters<typeof SimDisk>;
 
 export interface WorldOptions {
   readonly trace?: (line: string) => void;
   /** Creates a member's disk, so that tests can inject a broken one. Default: `SimDisk`. */
-  readonly diskOf?: (id: NodeId, ...parts: Parameters<MakeDisk>) => SimDisk;
+  readonly diskOf?: (id: NodeId, ...parts: DiskParts) => SimDisk;
 }
 
 export const CLUSTER_ID = 77n;
@@ -207,7 +202,10 @@ export class World {
     const clockRate = Math.min(rateMax, Math.round(between(random, 1000 - 100 * drift, 1000 + 100 * drift)));
     if (clockRate !== 1000) this.faults.add('clockRate');
     const behavior = this.conditions.behaviorOf(id, (moment) => this.reached(id, moment));
-    const parts: Parameters<MakeDisk> = [this.time, behavior, this.#diskEvents(id), this.checks.entries];
+    const { seed } = this.plan;
+    const segmentSizes = drawSegmentSizes(seed);
+    const options = { time: this.time, behavior, random: streamOf(seed, `disk contents ${id}`), segmentSizes };
+    const parts: DiskParts = [options, this.#diskEvents(id), this.checks.entries];
     const disk = this.#options.diskOf?.(id, ...parts) ?? new SimDisk(...parts);
     const host: Host = {
       id,
@@ -276,7 +274,7 @@ export class World {
     });
   }
 
-  /** Kills a member's process. With `cut`, its disk also loses power. Without it, unsynced writes survive. */
+  /** Kills a member's process. With `cut`, its disk also loses power. Without it, the log's page cache survives. */
   end(incarnation: Incarnation, cut: CutKind | undefined, why: string): void {
     const { host, process } = incarnation;
     if (process.isEnded) return;
@@ -285,9 +283,9 @@ export class World {
     this.clients.processEnded(process);
     host.incarnation = undefined;
     host.crashAt = undefined;
-    const lost = cut === undefined ? 0 : host.disk.cut(this.#random, cut);
+    const lost = host.disk.crash(cut);
     this.trace.event(
-      () => `m${host.id} ${why}${lost > 0 ? ` (${lost} unsynced blocks lost)` : ''}`,
+      () => `m${host.id} ${why}${lost > 0 ? ` (${lost} unsynced writes lost)` : ''}`,
       Number(host.id),
       lost,
     );
@@ -306,7 +304,7 @@ export class World {
 
   crash(incarnation: Incarnation): void {
     this.faults.add('crash');
-    this.end(incarnation, drawCut(this.#random), 'crashes');
+    this.end(incarnation, drawCrash(this.#random), 'crashes');
     this.onEnded(incarnation.host);
   }
 
@@ -419,27 +417,32 @@ export class World {
     const { id, disk, identityFile } = host;
     const isFirst = this.#bootstrap.conf.voters.includes(id);
     const noConf: ConfState = { voters: [], learners: [] };
+    const storeFailure = Promise.withResolvers<Error>();
+    const knownLevel = incarnation.features.known;
     const store = await openMemberStore({
-      engine: simEngine(disk, process),
+      ...disk.mount(process),
+      onFailure: storeFailure.resolve,
       identityFile: identityFile.as(process, disk),
       identity: { clusterId: CLUSTER_ID, memberId: id },
       // A joining member starts with the discovered member list and an empty configuration, and waits to be added.
       bootstrap: isFirst
         ? this.#bootstrap
         : { conf: noConf, members: (await this.#discoveredBy(incarnation)).members, firstNumber: 1 },
-      knownLevel: incarnation.features.known,
+      knownLevel,
     });
-    const loaded = await store.load();
+    const stored = await store.load();
     // As with a stored state that has no hash, this member restarts its hash and later adopts the leader's.
-    if (this.releases.isOld(incarnation)) store.hashes.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
+    if (this.releases.isOld(incarnation)) store.hashes.restart(stored.applied, { origin: newOrigin(stored), sum: 0 });
     const transport = this.#transport(incarnation);
     const rebuild = () => rebuildState(store);
+    const machine = await rebuild();
+    const loaded = await replayCommitted(stored, { store, machine, knownLevel });
     const heap = this.space.newHeap();
     const node = new RaftNode({
       heap,
       store,
       loaded,
-      machine: await rebuild(),
+      machine,
       rebuild,
       transport,
       clock: process,
@@ -509,7 +512,11 @@ export class World {
       hasHeartbeats,
       onFrame: (frame, handle) => this.onSessionFrame(frame, handle),
     });
-    void node.fatal.then((fatal) => this.#fatal(incarnation, fatal));
+    void Promise.race([node.fatal, storeFailure.promise.then(diskFailure)]).then((fatal) => {
+      this.#fatal(incarnation, fatal);
+      // The node does not know about a failure in the background, so its supervisor stops it.
+      if (!process.isEnded) void node.stop({ isGraceful: false });
+    });
     this.checks.starting(id, node);
     await node.start();
     const grantEndpoint = new GrantEndpoint(kvEndpoint, grants, servedGrants);
@@ -541,14 +548,14 @@ export class World {
       watches,
       sessions,
       watched,
-      sums: { id, sums: store.hashes, checkedTo: loaded.applied.index, discoveredAt: host.discovered?.index ?? 0 },
+      sums: { id, sums: store.hashes, checkedTo: stored.applied.index, discoveredAt: host.discovered?.index ?? 0 },
       promotions,
       space,
     };
     incarnation.stage = 'running';
     const { index } = loaded.applied;
     this.trace.event(
-      () => `m${id} runs, applied ${index} of ${loaded.hardState.commit}`,
+      () => `m${id} runs, and has replayed from ${stored.applied.index} to ${index}`,
       Number(id),
       index,
       loaded.boot,
@@ -588,7 +595,7 @@ export class World {
       this.report('start', `m${host.id} cannot start: ${describeError(error)}`);
       return;
     }
-    this.end(incarnation, drawCut(this.#random), `cannot start: ${error.message}`);
+    this.end(incarnation, drawCrash(this.#random), `cannot start: ${error.message}`);
     this.onEnded(host);
   }
 
@@ -658,19 +665,23 @@ export class World {
     this.trace.event(() => `m${host.id} stops with a fatal error: ${String(error)}`, Number(host.id), 4);
     this.time.after(between(this.#random, 0, RESTART_AFTER_FATAL_MS), () => {
       if (process.isEnded) return;
-      this.end(incarnation, drawCut(this.#random), 'has ended');
+      this.end(incarnation, drawCrash(this.#random), 'has ended');
       this.onEnded(host);
     });
   }
 
   #diskEvents(id: NodeId): DiskEvents {
     return {
-      synced: (image, blocks) => {
-        const text = (): string => `m${id} has synced ${blocks} blocks: log up to ${image.lastIndex}`;
-        this.trace.event(text, Number(id), blocks, image.lastIndex);
+      synced: (image, records) => {
+        const text = (): string => `m${id} has synced its log after ${image.logStart.index} up to ${image.lastIndex}`;
+        this.trace.event(text, Number(id), records, image.lastIndex);
         this.checks.synced(id, image);
       },
-      cut: (image, before) => this.checks.cut(id, image, before),
+      flushed: (image, batches) => {
+        this.trace.event(() => `m${id} has flushed its state up to ${image.applied?.index}`, Number(id), batches);
+        this.checks.flushed(id, image);
+      },
+      crashed: (image, before) => this.checks.crashed(id, image, before),
       mix: (number) => this.trace.mix(number),
     };
   }
