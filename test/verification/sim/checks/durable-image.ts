@@ -166,7 +166,7 @@ export function segmentsOf(files: LogFiles): readonly number[] {
 /** Decodes the complete records of a segment from `offset` on. */
 export function framesOf(segment: Buffer | undefined, offset = format.SEGMENT_HEADER_BYTES): readonly Frame[] {
   const frames: Frame[] = [];
-  for (let start = offset, payload = payloadAt(segment, start); payload !== undefined; ) {
+  for (let start = offset, payload = payloadAt(segment, start); payload !== undefined;) {
     const end = start + format.frameBytes(payload.length);
     frames.push({ record: decodeLogRecord(payload), start, end });
     start = end;

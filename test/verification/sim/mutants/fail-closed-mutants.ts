@@ -114,17 +114,17 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: 'fail closed: close skips the WAL repair',
-    hazard: 'A clean stop right after a log rotation discards the only copy of acknowledged writes.',
+    name: 'fail closed: close skips the log repair',
+    hazard: 'A clean stop right after the log was deleted discards the only copy of acknowledged writes.',
     replacements: [
       {
-        file: 'storage/engine/guarded-engine.ts',
-        find: 'await this.#repairWalBeforeClose();',
-        replace: 'await undefined;',
+        file: 'storage/store-writer.ts',
+        find: '    await this.#log.findDamage().catch(ignore);\n',
+        replace: '',
       },
     ],
     test: {
-      file: 'test/server/storage/engine/deleted-files.slow.test.ts',
+      file: 'test/server/storage/on-disk-damage.slow.test.ts',
       title: 'when it is closed before the next check',
     },
   },
@@ -134,11 +134,11 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'storage/engine/files/lock-file.ts',
-        find: 'opening.has(path) || isOpenInProcess(path)',
-        replace: 'opening.has(path)',
+        find: "{ flag: 'wx', mode: 0o600 }",
+        replace: "{ flag: 'a', mode: 0o600 }",
       },
     ],
-    test: { file: 'test/server/storage/engine/lock-file.slow.test.ts', title: 'keeps its lock after refused opens' },
+    test: { file: 'test/server/storage/engine/lock-file.slow.test.ts', title: 'refused opens' },
   },
   {
     name: 'fail closed: REST route ignores a part of the request',

@@ -9,10 +9,10 @@ export const HASH_MUTANTS: readonly Mutant[] = [
     hazard: 'Some members persist a different lease TTL than they hold in memory.',
     replacements: [
       {
-        file: 'storage/engine-member-store.ts',
-        find: 'encode(this.#generation, batch.state.writes)',
-        replace: `encode(this.#generation, batch.state.writes.map((write) => {
-          const isOdd = write.kind === 'putLease' && this.#opened.memberId % 2n === 1n;
+        file: 'storage/store-writer.ts',
+        find: 'encode(generation, state.writes)',
+        replace: `encode(generation, state.writes.map((write) => {
+          const isOdd = write.kind === 'putLease' && this.metadata.memberId % 2n === 1n;
           return isOdd ? { ...write, lease: { ...write.lease, ttlMs: write.lease.ttlMs + 1 } } : write;
         }))`,
       },

@@ -53,8 +53,12 @@ export const FAILED_SNAPSHOTS = writers(is.strong('snapshotCut', 'diskLoss'), is
 export const SLOW_SNAPSHOTS = writers(is.strong('snapshotCut', 'messageLoss'), is.shortLog, is.busy);
 /** A follower resends an uncommitted proposal to a leader that has restarted. */
 export const RESENT_FORWARDS = busyWriters(is.strong('messageLoss', 'diskLatency', 'crash'));
-/** Small apply pages produce several unsynced batches in a row. */
-export const UNSYNCED_BATCHES = writers(is.strong('crash', 'crashAll'), (plan) => plan.applyPageEntriesMax <= 4);
+export const CRASHES = busyWriters(is.strong('crash', 'crashAll'));
+export const FAILED_SYNCS = busyWriters(is.strong('diskSyncError', 'crash'));
+/** Logs are trimmed often, so a member that was down needs a snapshot. */
+export const SHORT_LOGS = busyWriters(is.strong('crash'), is.shortLog);
+/** A follower that catches up from the log receives entries that are already committed. */
+export const LAGGING_FOLLOWERS = busyWriters(is.strong('crash'), (plan) => plan.snapshotCount >= 200);
 
 // Leases
 

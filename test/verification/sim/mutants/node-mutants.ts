@@ -155,8 +155,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/apply/applier.ts',
-        find: "conf: entry.kind === 'conf' ? entry.conf : this.#point.conf,",
-        replace: 'conf: this.#point.conf,',
+        find: "const conf = entry.kind === 'conf' ? entry.conf : before.conf;",
+        replace: 'const { conf } = before;',
       },
     ],
   },
@@ -191,40 +191,6 @@ export const NODE_MUTANTS: readonly Mutant[] = [
         file: 'node/raft-node.ts',
         find: 'const mustWait = ready.mustSync || this.#saveQueue.isSyncing;',
         replace: 'const mustWait = ready.mustSync;',
-      },
-    ],
-  },
-  {
-    name: 'log trimmed before the state is durable',
-    hazard:
-      'The log is trimmed before the state that replaces it is durable. ' +
-      'The catch-up tail and the assertions in the save queue and the store are removed.',
-    replacements: [
-      {
-        file: 'node/persist/log-trim.ts',
-        find: 'const wanted = Math.min(durableIndex - options.snapshotCatchUpEntries, neededIndex);',
-        replace: 'const wanted = Math.min(durableIndex, neededIndex);',
-      },
-      {
-        file: 'node/persist/housekeeping.ts',
-        find: 'const durableIndex = saveQueue.durablePoint.index;',
-        replace: 'const durableIndex = raft.appliedIndex;',
-      },
-      {
-        file: 'node/persist/save-queue.ts',
-        find: "    assert(trimTo.index <= this.#durable.index, 'trim beyond the durable state', { index: trimTo.index });\n",
-        replace: '',
-      },
-      {
-        file: 'node/persist/save-queue.ts',
-        find: '    if (trimTo !== undefined) batch.trimTo = trimTo;\n',
-        replace:
-          '    if (pending.trimTo !== undefined) await this.#store.save({ trimTo: pending.trimTo }, { sync: true });\n',
-      },
-      {
-        file: 'storage/engine-member-store.ts',
-        find: 'assert(trimTo.index <= this.#durableAppliedIndex,',
-        replace: 'assert(trimTo.index <= this.#lastIndex,',
       },
     ],
   },

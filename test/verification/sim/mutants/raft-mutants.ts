@@ -356,7 +356,7 @@ const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'storage/engine-member-store.ts',
-        find: 'assert(meta.index > this.#applied.index,',
+        find: 'assert(meta.index > this.#writer.applied.index,',
         replace: 'assert(meta.index > 0,',
       },
     ],

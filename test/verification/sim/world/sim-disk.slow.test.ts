@@ -1,264 +1,284 @@
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../server/lib/random.ts';
-import type { Engine, EngineOp } from '../../../../server/storage/engine/engine.ts';
-import { EngineError } from '../../../../server/storage/engine/engine.ts';
-import { metaPut } from '../../../../server/storage/codec/record-ops.ts';
+import { EngineError, type EngineOp } from '../../../../server/storage/engine/engine.ts';
+import { SECTOR_BYTES } from '../../../../server/storage/log/segment-format.ts';
+import type { StoreDisk } from '../../../../server/storage/store-disk.ts';
+import type { DiskBehavior, WriteMoment } from '../../../../testing/virtual/device.ts';
+import { type CutKind, VirtualDisk } from '../../../../testing/virtual/disk.ts';
 import { drive } from '../../../../testing/virtual/event-loop.ts';
-import { Entries } from '../checks/entries.ts';
 import { SimProcess } from '../../../../testing/virtual/process.ts';
-import { type CutKind, type DiskBehavior, type WriteMoment } from '../../../../testing/virtual/disk.ts';
-import { SimDisk } from './sim-disk.ts';
-import { simEngine } from '../../../../testing/virtual/engine.ts';
 import { VirtualTime } from '../../../../testing/virtual/time.ts';
 
-interface Fixture {
-  readonly time: VirtualTime;
-  readonly disk: SimDisk;
-  readonly behavior: { -readonly [K in keyof DiskBehavior]: DiskBehavior[K] };
-  process: SimProcess;
-  engine: Engine;
-}
+const PENDING = Symbol('pending');
+const SEEDS = Array.from({ length: 40 }, (_, place) => place + 1);
 
-const put = (name: string, value: string): EngineOp => metaPut(Buffer.from(`m${name}`), Buffer.from(value));
+const put = (key: string, value: string): EngineOp => ({
+  type: 'put',
+  key: Buffer.from(key),
+  value: Buffer.from(value),
+});
 
-async function fixture(): Promise<Fixture> {
-  const time = new VirtualTime();
-  const behavior = {
+/** Returns one sector for each character. */
+const sectors = (text: string): Buffer => Buffer.from(text.replaceAll(/./g, (one) => one.repeat(SECTOR_BYTES)));
+
+class Machine {
+  readonly behavior: { -readonly [K in keyof DiskBehavior]: DiskBehavior[K] } = {
     writeMs: () => 1,
     syncMs: () => 10,
     readMs: () => 1,
-    writeError: (): EngineError | undefined => undefined,
-    syncError: (): EngineError | undefined => undefined,
-    reached: (): void => undefined,
-    readOvertaken: (): void => undefined,
+    writeError: () => undefined,
+    syncError: () => undefined,
+    reached: () => undefined,
+    readOvertaken: () => undefined,
   };
-  const report = (): void => undefined;
-  const events = { synced: report, cut: report, mix: report };
-  const disk = new SimDisk(time, behavior, events, new Entries(report));
-  const process = newProcess(time);
-  const made = { time, disk, behavior, process, engine: simEngine(disk, process) };
-  await runFor(made, made.engine.open());
-  return made;
+  readonly disk: VirtualDisk;
+  process: SimProcess;
+  store: StoreDisk;
+  readonly #time = new VirtualTime();
+
+  /** Returns a machine with an open engine, and a durable file `file` of four sectors. */
+  static async start(seed = 2): Promise<Machine> {
+    const machine = new Machine(seed);
+    const { engine, logFolder } = machine.store;
+    await machine.run(engine.open());
+    await machine.run(logFolder.write('file', sectors('----')).then(() => logFolder.sync()));
+    return machine;
+  }
+
+  private constructor(seed: number) {
+    this.disk = new VirtualDisk({ time: this.#time, behavior: this.behavior, random: seededRandom(seed) });
+    this.process = this.newProcess();
+    this.store = this.disk.mount(this.process);
+  }
+
+  newProcess(): SimProcess {
+    return new SimProcess(this.#time, { ran: () => undefined }, { rate: 1000, start: 0 });
+  }
+
+  /** Runs all events, and returns the result of `work`. */
+  async run<T>(work: Promise<T>): Promise<T | typeof PENDING> {
+    work.catch(() => undefined);
+    await drive(() => {
+      const event = this.#time.take();
+      event?.();
+      return event !== undefined;
+    });
+    return Promise.race([work, Promise.resolve(PENDING)]);
+  }
+
+  endAt(moment: WriteMoment): void {
+    this.behavior.reached = (now) => (now === moment ? this.process.end() : undefined);
+  }
+
+  /** Kills the process, or cuts the power with `cut`, and opens the engine in a new process. */
+  async restart(cut?: CutKind): Promise<void> {
+    this.process.end();
+    this.disk.crash(cut);
+    this.behavior.reached = () => undefined;
+    this.process = this.newProcess();
+    this.store = this.disk.mount(this.process);
+    await this.run(this.store.engine.open());
+  }
+
+  writeFile(text: string, sector = 0): Promise<unknown> {
+    const opened = this.store.logFolder.openSynced('file');
+    return this.run(opened.then((file) => file.write(sectors(text), sector * SECTOR_BYTES)));
+  }
+
+  /** The first character of each sector of the file. */
+  get file(): string {
+    const { cached } = this.disk.log.inode('file');
+    return Buffer.from(cached.filter((_, at) => at % SECTOR_BYTES === 0)).toString();
+  }
+
+  /** Writes one batch for each character, which is its key and its value. */
+  async putEach(keys: string): Promise<void> {
+    for (const key of keys) await this.store.engine.write([put(key, key)]);
+  }
+
+  values(keys: string): string {
+    return keys.replaceAll(/./g, (key) => this.disk.state.table.get(key)?.toString() ?? '-');
+  }
 }
 
-function newProcess(time: VirtualTime): SimProcess {
-  return new SimProcess(time, { ran: () => undefined }, { rate: 1000, start: 0 });
+/** Returns the different results of a scenario over many seeds, sorted. */
+async function resultsOf(scenario: (machine: Machine) => Promise<string>): Promise<readonly string[]> {
+  const results = new Set<string>();
+  for (const seed of SEEDS) results.add(await scenario(await Machine.start(seed)));
+  return [...results].sort();
 }
 
-/** Runs the simulation until `work` settles or `maxMs` has passed. */
-async function runFor(made: Fixture, work: Promise<unknown>, maxMs = 1000): Promise<'settled' | 'open'> {
-  let isOver = false;
-  let state: 'settled' | 'open' = 'open';
-  const settled = (): void => {
-    state = 'settled';
-    isOver = true;
-  };
-  work.then(settled, settled);
-  made.time.after(maxMs, () => {
-    isOver = true;
-  });
-  await drive(() => {
-    if (!isOver) made.time.take()?.();
-    return !isOver;
-  });
-  return state;
-}
-
-async function write(made: Fixture, name: string, value: string, sync: boolean): Promise<void> {
-  const work = made.engine.write([put(name, value)], { sync });
-  await runFor(made, work);
-  await work;
-}
-
-/** Cuts the power and reopens the engine. Returns the number of lost blocks. */
-async function cut(made: Fixture, kind: CutKind, seed = 1): Promise<number> {
-  made.process.end();
-  const lost = made.disk.cut(seededRandom(seed), kind);
-  made.process = newProcess(made.time);
-  made.engine = simEngine(made.disk, made.process);
-  await runFor(made, made.engine.open());
-  return lost;
-}
-
-async function values(made: Fixture, ...names: readonly string[]): Promise<string> {
-  const work = made.engine.getMany(names.map((name) => Buffer.from(`m${name}`)));
-  await runFor(made, work);
-  return (await work).map((record) => record?.subarray(4).toString() ?? '-').join('');
-}
-
-/** Writes one unsynced block per name directly to the disk, bypassing the engine's write queue. */
-async function blocks(made: Fixture, ...all: readonly string[]): Promise<void> {
-  for (const name of all) await runFor(made, made.disk.write(made.process, [[put(name, name)]], false));
-}
-
-describe('a power loss on the simulated disk', () => {
-  it('keeps every write up to the last sync', async () => {
-    const made = await fixture();
-    await write(made, 'a', '1', true);
-    await blocks(made, 'b', 'c');
-    await write(made, 'd', '4', true);
-    await blocks(made, 'e');
-    expect(made.disk.unsyncedBlocks).toBe(1);
-    expect(await cut(made, 'none')).toBe(1);
-    expect(await values(made, 'a', 'b', 'c', 'd', 'e')).toBe('1bc4-');
+describe('the log files of the simulated disk', () => {
+  it('keep a synced write in a power cut', async () => {
+    const machine = await Machine.start();
+    await machine.writeFile('ab', 1);
+    await machine.restart('none');
+    expect(machine.file).toBe('-ab-');
   });
 
-  it.each<{ kind: CutKind; left: RegExp }>([
-    { kind: 'none', left: /^----$/ },
-    { kind: 'all', left: /^abcd$/ },
-    { kind: 'first', left: /^a?b?c?d?-*$/ },
-    { kind: 'last', left: /^-*a?b?c?d?$/ },
-  ])('keeps none, all, the first or the last of the unsynced blocks, as configured: $kind', async ({ kind, left }) => {
-    for (let seed = 1; seed <= 10; seed += 1) {
-      const made = await fixture();
-      await blocks(made, 'a', 'b', 'c', 'd');
-      await cut(made, kind, seed);
-      expect(await values(made, 'a', 'b', 'c', 'd')).toMatch(left);
-    }
+  it.each<[CutKind, readonly string[]]>([
+    ['none', ['----']],
+    ['all', ['ab--']],
+    ['first', ['----', 'a---', 'ab--']],
+    ['last', ['----', '-b--', 'ab--']],
+    ['some', ['----', '-b--', 'a---', 'ab--']],
+  ])('keep these of the unsynced sectors in a power cut: %s', async (cut, expected) => {
+    const results = await resultsOf(async (machine) => {
+      machine.endAt('beforeSync');
+      await machine.writeFile('ab');
+      await machine.restart(cut);
+      return machine.file;
+    });
+    expect(results).toEqual(expected);
   });
 
-  it('may lose an early block and keep a later one', async () => {
-    const seen = new Set<string>();
-    for (let seed = 1; seed <= 40; seed += 1) {
-      const made = await fixture();
-      await blocks(made, 'a', 'b');
-      await cut(made, 'some', seed);
-      seen.add(await values(made, 'a', 'b'));
-    }
-    expect([...seen].sort()).toEqual(['--', '-b', 'a-', 'ab']);
+  it('keep an unsynced write in a kill, and can still lose it in a later power cut', async () => {
+    const machine = await Machine.start();
+    machine.endAt('beforeSync');
+    await machine.writeFile('a');
+    await machine.restart();
+    expect(machine.file).toBe('a---');
+    await machine.restart('none');
+    expect(machine.file).toBe('----');
   });
 
-  it('restores the previous value of a key whose unsynced write is lost', async () => {
-    const made = await fixture();
-    await write(made, 'a', '1', true);
-    await runFor(made, made.disk.write(made.process, [[put('a', '2'), put('a', '3'), put('b', '3')]], false));
-    expect(await values(made, 'a', 'b')).toBe('33');
-    await cut(made, 'none');
-    expect(await values(made, 'a', 'b')).toBe('1-');
+  it('never lose a write that has survived a power cut', async () => {
+    const machine = await Machine.start();
+    machine.endAt('beforeSync');
+    await machine.writeFile('a');
+    await machine.restart('all');
+    await machine.restart('none');
+    expect(machine.file).toBe('a---');
   });
 
-  it('keeps a prefix of the writes made through the engine, including all synced ones', async () => {
-    for (let seed = 1; seed <= 60; seed += 1) {
-      const made = await fixture();
-      const moments: WriteMoment[] = ['beforeWrite', 'beforeSync', 'afterSync'];
-      const moment = moments[seed % 3];
-      let left = seed % 11;
-      made.behavior.reached = (now) => {
-        if (now !== moment) return;
-        left -= 1;
-        if (left < 0) made.process.end();
-      };
-      const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
-      let promised = 0;
-      for (const [place, name] of names.entries()) {
-        const sync = place % 3 === 2;
-        const written = made.engine.write([put(name, name)], { sync }).then(() => {
-          if (sync) promised = place + 1;
-        });
-        await runFor(made, written, 50);
-      }
-      await cut(made, 'some', seed);
-      const kept = await values(made, ...names);
-      expect('abcdefgh'.startsWith(kept.replaceAll('-', ''))).toBe(true);
-      expect(kept.replaceAll('-', '').length).toBeGreaterThanOrEqual(promised);
-    }
+  it('lose the changes of names after the last sync of the folder', async () => {
+    const machine = await Machine.start();
+    const { logFolder } = machine.store;
+    await machine.run(logFolder.write('new', sectors('a')).then(() => logFolder.rename('file', 'renamed')));
+    expect(machine.disk.log.names).toEqual(['new', 'renamed']);
+    await machine.restart('none');
+    expect(machine.disk.log.names).toEqual(['file']);
   });
 
-  it('never loses data that survived an earlier power loss', async () => {
-    const made = await fixture();
-    await blocks(made, 'a');
-    await cut(made, 'all');
-    await cut(made, 'none');
-    expect(await values(made, 'a')).toBe('a');
+  it('do not change through a write whose process ends first', async () => {
+    const machine = await Machine.start();
+    machine.endAt('beforeWrite');
+    expect(await machine.writeFile('a')).toBe(PENDING);
+    expect(machine.file).toBe('----');
+  });
+
+  it('do not change through a write that fails', async () => {
+    const machine = await Machine.start();
+    machine.behavior.writeError = () => new EngineError('IO', 'broken');
+    await expect(machine.writeFile('a')).rejects.toThrow('broken');
+    expect([machine.file, machine.disk.device.errors.length]).toEqual(['----', 1]);
+  });
+
+  it('keep a write volatile whose sync failed, even after a later successful sync', async () => {
+    const machine = await Machine.start();
+    const errors = [new EngineError('IO', 'broken')];
+    machine.behavior.syncError = () => errors.pop();
+    await expect(machine.writeFile('a')).rejects.toThrow('broken');
+    await machine.writeFile('b', 1);
+    expect(machine.file).toBe('ab--');
+    await machine.restart('none');
+    expect(machine.file).toBe('-b--');
+  });
+
+  it('can be overwritten but not created on a full disk', async () => {
+    const machine = await Machine.start();
+    machine.behavior.writeError = (needsSpace) => (needsSpace ? new EngineError('NO_SPACE', 'full') : undefined);
+    await machine.writeFile('a');
+    expect(machine.file).toBe('a---');
+    const created = machine.run(machine.store.logFolder.write('new', sectors('a')));
+    await expect(created).rejects.toMatchObject({ code: 'ENOSPC' });
   });
 });
 
-describe('a process that exits on the simulated disk', () => {
-  it('gets no more callbacks, and its pending writes never take effect', async () => {
-    const made = await fixture();
-    const work = made.engine.write([put('a', '1')], { sync: true });
-    made.process.end();
-    expect(await runFor(made, work)).toBe('open');
-    expect(made.disk.unsyncedBlocks).toBe(0);
+describe('the engine of the simulated disk', () => {
+  it.each([undefined, 'all'] as const)('keeps the flushed batches and a prefix of the others: cut %s', async (cut) => {
+    const results = await resultsOf(async (machine) => {
+      await machine.putEach('a');
+      const flushed = machine.store.engine.flush();
+      await machine.putEach('bc');
+      await machine.run(flushed);
+      expect(machine.values('abc')).toBe('abc');
+      await machine.restart(cut);
+      return machine.values('abc');
+    });
+    expect(results).toEqual(['a--', 'ab-', 'abc']);
   });
 
-  it('keeps its unsynced writes if the power stays on', async () => {
-    const made = await fixture();
-    await blocks(made, 'a');
-    await made.engine.close();
-    made.process = newProcess(made.time);
-    made.engine = simEngine(made.disk, made.process);
-    await runFor(made, made.engine.open());
-    expect(await values(made, 'a')).toBe('a');
+  it('restores the previous values of a lost batch', async () => {
+    const results = await resultsOf(async (machine) => {
+      await machine.putEach('a');
+      await machine.run(machine.store.engine.flush());
+      await machine.store.engine.write([put('a', '2'), put('a', '3'), put('b', '3')]);
+      await machine.restart();
+      return machine.values('ab');
+    });
+    expect(results).toEqual(['33', 'a-']);
   });
 
-  it('holds the database lock while it is still running, so another process fails to open it with LOCKED', async () => {
-    const made = await fixture();
-    const second = simEngine(made.disk, newProcess(made.time)).open();
-    await runFor(
-      made,
-      second.catch(() => undefined),
-    );
-    await expect(second).rejects.toThrow(expect.objectContaining({ code: 'LOCKED' }));
-  });
-});
-
-describe('an I/O error on the simulated disk', () => {
-  it('during a write leaves the data unchanged', async () => {
-    const made = await fixture();
-    made.behavior.writeError = () => new EngineError('NO_SPACE', 'full');
-    await expect(write(made, 'a', '1', true)).rejects.toThrow(expect.objectContaining({ code: 'NO_SPACE' }));
-    expect(await values(made, 'a')).toBe('-');
-    expect(made.disk.hasFailed).toBe(true);
+  it('sometimes flushes by itself', async () => {
+    const machine = await Machine.start();
+    await machine.putEach('a'.repeat(500));
+    expect(machine.disk.state.unflushedBatches).toBeLessThan(500);
   });
 
-  it('during a sync leaves the write volatile, even after a later successful sync', async () => {
-    const made = await fixture();
-    let errors = 1;
-    made.behavior.syncError = () => {
-      errors -= 1;
-      return errors === 0 ? new EngineError('IO', 'broken') : undefined;
-    };
-    // Write directly to the disk, because the engine refuses all writes after a failure.
-    const first = made.disk.write(made.process, [[put('a', '1')]], true);
-    await runFor(
-      made,
-      first.catch(() => undefined),
-    );
-    await expect(first).rejects.toThrow('broken');
-    await runFor(made, made.disk.write(made.process, [[put('b', '2')]], true));
-    expect(await values(made, 'a', 'b')).toBe('12');
-    await cut(made, 'none');
-    expect(await values(made, 'a', 'b')).toBe('-2');
+  it('flushes when it is closed', async () => {
+    const results = await resultsOf(async (machine) => {
+      await machine.putEach('ab');
+      await machine.run(machine.store.engine.close());
+      await machine.restart('none');
+      return machine.values('ab');
+    });
+    expect(results).toEqual(['ab']);
   });
-});
 
-describe('reads from the simulated disk', () => {
-  it('may complete out of order', async () => {
-    const made = await fixture();
+  it('leaves the batches volatile if a flush fails', async () => {
+    const machine = await Machine.start();
+    await machine.putEach('a');
+    machine.behavior.syncError = () => new EngineError('IO', 'broken');
+    await expect(machine.run(machine.store.engine.flush())).rejects.toThrow('broken');
+    expect(machine.disk.state.unflushedBatches).toBe(1);
+  });
+
+  it('ignores the writes of a process that has ended', async () => {
+    const machine = await Machine.start();
+    machine.process.end();
+    expect(await machine.run(machine.putEach('a'))).toBe(PENDING);
+    expect(machine.values('a')).toBe('-');
+  });
+
+  it('rejects a second process with LOCKED', async () => {
+    const machine = await Machine.start();
+    const second = machine.disk.mount(machine.newProcess()).engine.open();
+    await expect(machine.run(second)).rejects.toMatchObject({ code: 'LOCKED' });
+  });
+
+  it('may complete reads out of order', async () => {
+    const machine = await Machine.start();
     const delays = [20, 1];
     let overtaken = 0;
-    made.behavior.readMs = () => delays.shift() ?? 1;
-    made.behavior.readOvertaken = () => {
+    machine.behavior.readMs = () => delays.shift() ?? 1;
+    machine.behavior.readOvertaken = () => {
       overtaken += 1;
     };
     const order: number[] = [];
-    const reads = [1, 2].map((number) => made.engine.get(Buffer.from('ma')).then(() => order.push(number)));
-    await runFor(made, Promise.all(reads));
-    expect(order).toEqual([2, 1]);
-    expect(overtaken).toBe(1);
+    const reads = [1, 2].map((number) => machine.store.engine.get(Buffer.from('a')).then(() => order.push(number)));
+    await machine.run(Promise.all(reads));
+    expect([order, overtaken]).toEqual([[2, 1], 1]);
   });
 
-  it('through an iterator see a snapshot from its creation', async () => {
-    const made = await fixture();
-    await write(made, 'a', '1', true);
-    const iterator = made.engine.iterate({ gte: Buffer.from('m'), lt: Buffer.from('n') });
-    await write(made, 'b', '2', true);
-    expect(made.disk.openIterators).toBe(1);
-    const work = iterator.next(10);
-    await runFor(made, work);
-    expect((await work).map(([key]) => key.toString())).toEqual(['ma']);
+  it('iterates over a snapshot from the creation of the iterator', async () => {
+    const machine = await Machine.start();
+    await machine.putEach('a');
+    const iterator = machine.store.engine.iterate({ gte: Buffer.from('a'), lt: Buffer.from('z') });
+    await machine.putEach('b');
+    expect(machine.disk.state.openIterators).toBe(1);
+    expect(await machine.run(iterator.next(10))).toEqual([[Buffer.from('a'), Buffer.from('a')]]);
     await iterator.close();
-    expect(made.disk.openIterators).toBe(0);
+    expect(machine.disk.state.openIterators).toBe(0);
   });
 });
