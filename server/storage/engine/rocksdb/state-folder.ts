@@ -56,6 +56,8 @@ export class StateFolder implements EngineFiles {
     this.#lock = await lockFolder(this.#path);
     const [found, another] = await databasesIn(this.#path);
     if (another !== undefined) throw corruptionError(`${found} and ${another} are two copies of the state`);
+    // RocksDB's own lock reveals a running member whose lock file was deleted, and which `claim` would end.
+    if (found !== undefined && existsSync(join(found, LOCK_FILE))) (await lockFolder(found)).release();
     return found;
   }
 
