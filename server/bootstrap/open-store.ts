@@ -4,7 +4,7 @@ import type { ServerConfig } from '../config/config.ts';
 import { backgroundPriority } from '../host/thread-priority.ts';
 import { type Clock, systemClock, yieldToEventLoop } from '../lib/clock.ts';
 import { openDataDirectory, resolveLinks } from '../storage/data-dir/data-directory.ts';
-import { diskStore } from '../storage/data-dir/disk-store.ts';
+import { diskStore, storePathsIn } from '../storage/data-dir/disk-store.ts';
 import { type IdentityFile, MemoryIdentityFile } from '../storage/data-dir/identity.ts';
 import { KeptIdentityFile } from '../storage/data-dir/kept-identity.ts';
 import { deleteFolders, LOG_FOLDER, STATE_FOLDER } from '../storage/data-dir/store-folders.ts';
@@ -85,8 +85,10 @@ async function openDisk(
     read: () => file.read(),
     write: (text) => calls.watch(file.write(text)),
   });
-  const paths = { ...dataPath, resolved: await resolveLinks(directory.path) };
-  const disk = diskStore(paths.resolved, { calls, onFailure, priority: backgroundPriority() });
+  const resolved = await resolveLinks(directory.path);
+  const { state, log } = storePathsIn(resolved);
+  const paths = { ...dataPath, resolved, store: { state: await resolveLinks(state), log: await resolveLinks(log) } };
+  const disk = diskStore(resolved, { calls, onFailure, priority: backgroundPriority() }, paths.store);
   const engineFiles = disk.engine.files;
   return {
     disk,

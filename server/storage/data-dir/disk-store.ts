@@ -5,10 +5,19 @@ import { diskLogFolder } from '../log/disk-log-folder.ts';
 import type { StoreDisk } from '../store-disk.ts';
 import { LOG_FOLDER, STATE_FOLDER } from './store-folders.ts';
 
-/** Returns the unopened store of a data directory. */
-export function diskStore(directory: string, options: RocksdbOptions = {}): StoreDisk {
+export interface StorePaths {
+  readonly state: string;
+  readonly log: string;
+}
+
+export function storePathsIn(directory: string): StorePaths {
+  return { state: join(directory, STATE_FOLDER), log: join(directory, LOG_FOLDER) };
+}
+
+/** Returns the unopened store of a data directory. A running member passes `paths` with their links resolved. */
+export function diskStore(directory: string, options: RocksdbOptions = {}, paths = storePathsIn(directory)): StoreDisk {
   return {
-    engine: new GuardedEngine(new RocksdbBinding(join(directory, STATE_FOLDER), options)),
-    logFolder: diskLogFolder(join(directory, LOG_FOLDER), options.calls),
+    engine: new GuardedEngine(new RocksdbBinding(paths.state, options)),
+    logFolder: diskLogFolder(paths.log, options.calls),
   };
 }

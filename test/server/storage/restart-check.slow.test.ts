@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { silentLogger } from '../../../server/lib/logger.ts';
 import { identityFileIn } from '../../../server/storage/data-dir/data-directory.ts';
+import { storePathsIn } from '../../../server/storage/data-dir/disk-store.ts';
 import { foundingIdentity, writeIdentity } from '../../../server/storage/data-dir/identity.ts';
 import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.ts';
 import { RestartCheck } from '../../../server/storage/restart-check.ts';
@@ -17,6 +18,7 @@ async function start({ isRelative = false } = {}) {
     configured: join(root, 'link'),
     isRelative,
     resolved: join(root, 'data'),
+    store: storePathsIn(join(root, 'data')),
   };
   const { store, engineFiles, write } = await openOnDisk(paths.resolved);
   await write();

@@ -1,5 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { silentLogger } from '../../../server/lib/logger.ts';
+import { storePathsIn } from '../../../server/storage/data-dir/disk-store.ts';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.ts';
 import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.ts';
 import { RestartCheck } from '../../../server/storage/restart-check.ts';
@@ -12,7 +13,7 @@ it('RestartCheck warns once if it cannot read the files three times in a row', a
     store: { findDamage: () => Promise.reject(new Error('EACCES')), repairLog: async () => undefined },
     engineFiles: { hasLostLock: false, repair: async () => [] },
     identityFile: new KeptIdentityFile(new MemoryIdentityFile()),
-    paths: { configured: 'data', isRelative: true, resolved: 'data' },
+    paths: { configured: 'data', isRelative: true, resolved: 'data', store: storePathsIn('data') },
     clock,
     logger: { ...silentLogger, warn },
   });
