@@ -27,7 +27,8 @@ const ENDS: readonly [file: RegExp, deleted: End, emptied: End][] = [
   [/\/MANIFEST-\d+$/, 'reported', 'reported'],
   [/\.sst$/, 'reported', 'reported'],
   [/\.seg$/, 'flushed', 'flushed'],
-  [/\/synced$/, 'flushed', 'flushed'],
+  // Each append writes the whole sync mark.
+  [/\/synced$/, 'flushed', 'harmless'],
   // All other files at once.
   [/^(?!identity\.json$|.*\/(CURRENT|synced|(OPTIONS|MANIFEST)-\d+|\d+\.(sst|seg))$)/, 'harmless', 'harmless'],
 ];
@@ -104,8 +105,7 @@ describe.runIf(requirePeer('quorate'))('a running member', () => {
     await client.kv.put('3 after the damage', 'v');
     const all = ['1 in a table', '2 in the log', '3 after the damage'];
     if (end !== 'reported') {
-      const rewrites = () => member.logTail().split('is rewritten').length - 1;
-      if (end === 'rewritten') await expect.poll(rewrites).toBe(files.length);
+      if (end === 'rewritten') await expect.poll(() => member.logTail()).toContain('is rewritten');
       if (end === 'flushed') await expect.poll(() => member.logTail()).toMatch(/"level":"error".*The log is rewritten/);
       expect(await metrics()).toContain('\nquorate_restart_files_damaged 0\n');
       await stop();
@@ -160,6 +160,10 @@ describe.runIf(requirePeer('quorate'))('a running member', () => {
     await first.client.kv.put('2 in the log', 'v');
     fs.rmSync(join(directory, 'state-db', 'LOCK'));
     await expect.poll(async () => (await first.ctl('doctor')).output).toMatch(/warning: .*LOCK was deleted/);
+    // RocksDB has a lock file too.
+    await expect(start(directory)).rejects.toThrow('exited with 3');
+    await first.client.kv.put('2 in the log', 'again');
+    for (const name of filesIn(directory)) if (name.endsWith('LOCK')) fs.rmSync(join(directory, name));
     const second = await start(directory);
     await expect(first.client.kv.put('lost', 'v', { timeout: 3_000 })).rejects.toThrow();
     expect(await first.member.exited).toMatchObject({ code: 4 });

@@ -37,11 +37,9 @@ async function expectKept(member: ClusterMember, acknowledged: readonly string[]
   expect([...new Set(acknowledged).difference(new Set(entries.map(({ key }) => key)))]).toEqual([]);
 }
 
-/** Fills a disk up to `leftBytes`, and returns a function that frees the space again. */
-function fill(path: string, leftBytes: number): () => void {
+function fill(path: string): void {
   const { bavail, bsize } = statfsSync(path);
-  writeFileSync(join(path, 'filler'), Buffer.alloc(bavail * bsize - leftBytes));
-  return () => rmSync(join(path, 'filler'));
+  writeFileSync(join(path, 'filler'), Buffer.alloc(bavail * bsize), { flag: 'a' });
 }
 
 describe.runIf(requirePeer('quorate') && needsMounts())('a member on a full disk', () => {
@@ -55,7 +53,7 @@ describe.runIf(requirePeer('quorate') && needsMounts())('a member on a full disk
       await withMember({ ...disk.member, extraArgs }, async (member) => {
         const client = await clientOf(member);
         await client.kv.put('kept', 'v');
-        const free = fill(disk.path, 0);
+        fill(disk.path);
         // The alarm rejects puts, but not deletes, whose keys fill the log.
         const requests = async (): Promise<void> => {
           for (;;) await client.kv.delete('k'.repeat(bytes));
@@ -64,9 +62,11 @@ describe.runIf(requirePeer('quorate') && needsMounts())('a member on a full disk
         expect(await member.exited()).toMatchObject({ code: 5 });
         await client.close({ timeout: 0 });
         expect(member.logTail(30)).toMatch(cause);
+        // RocksDB has released the space that it had allocated ahead.
+        fill(disk.path);
         await member.start();
         await expect.poll(() => member.logTail(3)).toContain('the disk is full: waiting for space');
-        free();
+        rmSync(join(disk.path, 'filler'));
         await expectKept(member, ['kept']);
       });
     },
@@ -84,7 +84,7 @@ describe.runIf(requirePeer('quorate') && needsMounts())('a member on a full disk
           acknowledged.push(`k${acknowledged.length}`);
         }
       };
-      await expect(puts()).rejects.toThrow('database space exceeded');
+      await expect(puts()).rejects.toMatchObject({ code: 'NO_SPACE' });
       const before = segments();
       const name = 'n'.repeat(500);
       const hasNewSegments = (): boolean => segments().filter((one) => !before.includes(one)).length >= 2;
@@ -92,7 +92,7 @@ describe.runIf(requirePeer('quorate') && needsMounts())('a member on a full disk
         while (!hasNewSegments()) await client.locks.request(`${name}${number}`, () => undefined);
       };
       await Promise.all(Array.from({ length: WRITERS }, (_, number) => locker(number)));
-      await expect(client.kv.put('rejected', 'v')).rejects.toThrow('database space exceeded');
+      await expect(client.kv.put('rejected', 'v')).rejects.toMatchObject({ code: 'NO_SPACE' });
       await expectKept(member, acknowledged);
     });
   });
@@ -103,13 +103,13 @@ describe.runIf(requirePeer('quorate', 'strace'))('a member on a stalled disk', (
   async function stall({ process: { pid } }: ClusterMember, calls: string) {
     const args = ['-f', `--attach=${pid}`, `--trace=${calls}`, `--inject=${calls}:delay_enter=1000s`];
     const tracer = spawn('strace', args, { stdio: ['ignore', 'ignore', 'pipe'] });
-    onTestFinished(() => void tracer.kill());
+    onTestFinished(() => void tracer.kill('SIGKILL'));
     let trace = '';
     tracer.stderr.on('data', (chunk: Buffer) => (trace += chunk.toString()));
     await expect.poll(() => trace).toContain('attached');
     return {
       untilHanging: () => expect.poll(() => trace).toMatch(new RegExp(`(${calls.replaceAll(',', '|')})\\(`)),
-      end: () => (tracer.kill(), once(tracer, 'exit')),
+      end: () => (tracer.kill('SIGKILL'), once(tracer, 'exit')),
     };
   }
 
