@@ -113,7 +113,7 @@ it(`a running member detects a bit flip on disk within a minute, and serves no c
     // A compaction may be about to delete the older tables. The newest table is in use.
     const files = await readdir(join(folder, 'c'), { recursive: true });
     const newest = files
-      .filter((name) => /\.sst$/.test(name))
+      .filter((name) => name.endsWith('.sst'))
       .sort()
       .at(-1);
     const what = await flipBit(join(folder, 'c'), random, new RegExp(`^${newest}$`));

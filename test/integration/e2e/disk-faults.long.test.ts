@@ -9,6 +9,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../client/index.ts';
 import { silentLogger } from '../../../client/lib/logger.ts';
 import { seededRandom } from '../../../server/lib/random.ts';
+import { segmentName } from '../../../server/storage/log/segment-format.ts';
 import { type ClusterMember, type ClusterOptions, withCluster } from '../../harness/cluster.ts';
 import { requirePeer, untilServing } from '../../harness/etcd.ts';
 import { firstSeed, runs } from '../../harness/seed.ts';
@@ -72,7 +73,7 @@ describe.runIf(requirePeer('quorate') && needsMounts())('a member on a full disk
     },
   );
 
-  it('keeps granting locks under the NOSPACE alarm, through several segments and flushes', async () => {
+  it('keeps granting locks under the NOSPACE alarm, through several segments', async () => {
     const disk = await privateDisk('tmpfs', 64 * MIB);
     await withMember(disk.member, async (member) => {
       const client = await clientOf(member);
@@ -160,7 +161,7 @@ it.runIf(requirePeer('quorate') && needsLoopDevice())(
           }
         };
         const writers = Promise.allSettled(Array.from({ length: WRITERS }, (_, writer) => write(writer)));
-        const wanted = acknowledged.length + random.below(400);
+        const wanted = acknowledged.length + 200 + random.below(200);
         await expect.poll(() => acknowledged.length, { interval: 5 }).toBeGreaterThan(wanted);
         const unsynced = join(disk.path, `unsynced-${cut}`);
         writeFileSync(unsynced, 'data');
@@ -185,8 +186,7 @@ it.runIf(requirePeer('quorate') && needsLoopDevice())(
       }
       // The cuts were real, and the log was trimmed.
       expect(lostFiles).toBeGreaterThan(0);
-      expect(acknowledged.length).toBeGreaterThan(100);
-      console.log(`${acknowledged.length} acknowledged writes, ${lostFiles} unsynced files lost`);
+      expect(readdirSync(join(disk.path, 'data', 'raft-log'))).not.toContain(segmentName(1));
     });
   },
 );

@@ -23,7 +23,7 @@ export function engineFiles(isDamaged: () => boolean): EngineFiles {
     hasLostLock: false,
     assertInPlace: () => undefined,
     findDamage: async () => (isDamaged() ? { description: 'a table', affectsReads: true } : undefined),
-    repair: async () => undefined,
+    repair: async () => [],
     hasRoom: async () => true,
   };
 }

@@ -4,6 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, type MockInstance, onTestFinished, vi } from 'vitest';
 import { everyKey } from '../../../server/storage/codec/keys.ts';
+import { isGate } from '../../harness/seed.ts';
 import {
   contentsOf,
   fileIn,
@@ -37,6 +38,9 @@ const rotations = Object.entries<Damage>({
   'replaced by an empty file': (path) => (move(path), writeFileSync(path, '')),
 });
 
+/** Each case opens RocksDB several times, so the gate runs only every `step`-th of similar cases. */
+const sample = <T>(cases: readonly T[], step: number): T[] => cases.filter((_, at) => !isGate || at % step === 0);
+
 /** Opens a store with a table, a full segment, and state that is not flushed. */
 async function open() {
   const directory = join(temporaryFolder(), 'data');
@@ -58,12 +62,15 @@ describe('an open store whose folder is lost', () => {
   const losses = Object.entries({ deleted: remove, moved: move, 'replaced by a copy': replaceByCopy });
   const cases = ['.', 'state-db', 'raft-log'].flatMap((folder) => losses.map(([how, lose]) => ({ folder, how, lose })));
 
-  it.each(cases)('fails the next check and the next write after $folder was $how', async ({ folder, lose }) => {
-    const { store, directory, write } = await open();
-    lose(join(directory, folder));
-    await expect(store.findDamage()).rejects.toMatchObject(LOST);
-    await expect(write()).rejects.toMatchObject(LOST);
-  });
+  it.each(sample(cases, 4))(
+    'fails the next check and the next write after $folder was $how',
+    async ({ folder, lose }) => {
+      const { store, directory, write } = await open();
+      lose(join(directory, folder));
+      await expect(store.findDamage()).rejects.toMatchObject(LOST);
+      await expect(write()).rejects.toMatchObject(LOST);
+    },
+  );
 
   it.each(['.', 'raft-log'])('changes no file of another store that has taken the path %s', async (folder) => {
     const { store, directory, write, trim } = await open();
@@ -134,15 +141,20 @@ describe('an open store whose folder is lost', () => {
 });
 
 describe('an open store whose state files are damaged', () => {
-  it.each<[string, RegExp, Damage]>([
-    ['a deleted table', TABLE, remove],
-    ['a truncated table', TABLE, (path) => truncateSync(path, 10)],
-    ['a deleted manifest', /MANIFEST/, remove],
-    ['an emptied manifest', /MANIFEST/, empty],
-    ['a manifest that was replaced by a copy', /MANIFEST/, replaceByCopy],
-    ['a deleted CURRENT', /CURRENT$/, remove],
-    ['an emptied OPTIONS', /OPTIONS/, empty],
-  ])('finds %s before and after a write, keeps running, and trims no entry', async (_, pattern, damage) => {
+  it.each(
+    sample<[string, RegExp, Damage]>(
+      [
+        ['a deleted table', TABLE, remove],
+        ['a truncated table', TABLE, (path) => truncateSync(path, 10)],
+        ['a deleted manifest', /MANIFEST/, remove],
+        ['an emptied manifest', /MANIFEST/, empty],
+        ['a manifest that was replaced by a copy', /MANIFEST/, replaceByCopy],
+        ['a deleted CURRENT', /CURRENT$/, remove],
+        ['an emptied OPTIONS', /OPTIONS/, empty],
+      ],
+      2,
+    ),
+  )('finds %s before and after a write, keeps running, and trims no entry', async (_, pattern, damage) => {
     const { store, directory, each, write, trim, scrub, failures } = await open();
     expect(await store.findDamage()).toBeUndefined();
     const [oldest] = segmentsIn(directory);
@@ -191,24 +203,32 @@ describe('an open store whose state files are damaged', () => {
 });
 
 describe('an open store whose log is damaged', () => {
-  it.each(rotations)('rewrites segments that were %s before it acknowledges the next write', async (_, damage) => {
-    const { store, each, write, repairs, lastIndexAfterKill } = await open();
-    each(/\.seg$/, damage);
-    await write();
-    expect(repairs).toEqual([expect.stringContaining('.seg')]);
-    expect([await lastIndexAfterKill(), await store.findDamage()]).toEqual([ENTRIES + 1, undefined]);
-    each(/\.seg$/, damage);
-    await write();
-    expect([repairs.length, await lastIndexAfterKill()]).toEqual([2, ENTRIES + 2]);
-  });
+  it.each(sample(rotations, 3))(
+    'rewrites segments that were %s before it acknowledges the next write',
+    async (_, damage) => {
+      const { store, each, write, repairs, lastIndexAfterKill } = await open();
+      each(/\.seg$/, damage);
+      await write();
+      expect(repairs).toEqual([expect.stringContaining('.seg')]);
+      expect([await lastIndexAfterKill(), await store.findDamage()]).toEqual([ENTRIES + 1, undefined]);
+      each(/\.seg$/, damage);
+      await write();
+      expect([repairs.length, await lastIndexAfterKill()]).toEqual([2, ENTRIES + 2]);
+    },
+  );
 
-  it.each<[string, RegExp, Damage]>([
-    ['a deleted full segment', /01\.seg$/, remove],
-    ['an active segment that was replaced by a copy', /02\.seg$/, replaceByCopy],
-    ['an emptied spare segment', /03\.seg$/, empty],
-    ['a deleted sync mark', /synced$/, remove],
-    ['a flipped bit in a full segment', /01\.seg$/, (path) => flipBit(path, 1_000)],
-  ])('finds and repairs %s without a write', async (_, pattern, damage) => {
+  it.each(
+    sample<[string, RegExp, Damage]>(
+      [
+        ['a deleted full segment', /01\.seg$/, remove],
+        ['an active segment that was replaced by a copy', /02\.seg$/, replaceByCopy],
+        ['an emptied spare segment', /03\.seg$/, empty],
+        ['a deleted sync mark', /synced$/, remove],
+        ['a flipped bit in a full segment', /01\.seg$/, (path) => flipBit(path, 1_000)],
+      ],
+      2,
+    ),
+  )('finds and repairs %s without a write', async (_, pattern, damage) => {
     const { store, each, scrub, repairs, lastIndexAfterKill } = await open();
     each(pattern, damage);
     await scrub();
