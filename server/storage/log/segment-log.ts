@@ -284,6 +284,7 @@ export class SegmentLog {
 
   /** Writes the first record of the next segment. Without a suitable spare, it creates the file with the record in it. */
   async #startSegment(record: SizedRecord): Promise<void> {
+    this.#checkActive();
     const { file: previous, salt: _, ...full } = this.#active;
     const wanted = { logId: full.logId, number: full.number + 1, bytes: bytesOfSegmentFor(record, this.#sizes) };
     const spare = await this.#files.takeSpare(wanted.bytes);
