@@ -41,7 +41,7 @@ export interface TestMember {
   readonly name: string;
   /** False after a crash or stop, until the member has restarted. A paused member counts as running. */
   readonly isRunning: boolean;
-  /** Ends the member's process, which closes its connections. Its disk loses a random part of the unsynced writes. */
+  /** Ends the member's process, which closes its connections. It may lose unsynced writes and unflushed state. */
   crash(): Promise<void>;
   /** Shuts the member down as SIGTERM does: a leader first transfers its leadership. Advances time as needed. */
   stop(): Promise<void>;

@@ -82,8 +82,20 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'state written before its entries are durable',
     focus: NARROW.LAGGING_FOLLOWERS,
-    hazard: 'The engine flushes the state of entries that the log loses in a crash, and the member cannot start.',
+    hazard:
+      'The engine flushes the state of entries that the log can lose in a crash. ' +
+      'The rule that Raft applies only durable entries is removed.',
     replacements: [
+      {
+        file: 'raft/log.ts',
+        find: 'return Math.min(this.#commitIndex, this.#stableIndex);',
+        replace: 'return this.#commitIndex;',
+      },
+      {
+        file: 'raft/log.ts',
+        find: "    assert(appliedIndex <= stableIndex, 'applied <= stable', pointers);\n",
+        replace: '',
+      },
       {
         file: 'storage/store-writer.ts',
         find: '      await appended;\n      if (ops.length > 0) await this.#engine.write(ops);',

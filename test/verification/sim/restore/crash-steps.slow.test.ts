@@ -119,18 +119,18 @@ async function outcomesOf(
       member.process.end();
       member.disk.crash(crash);
       member.stepsLeft = Infinity;
-      const restarted = (await settle(time, member.start())) ?? expect.fail('the member does not restart');
-      (outcomes ?? interrupted).add(await describeMember(time, restarted));
+      const outcome = await settle(time, member.start().then(describeMember)).catch(String);
+      (outcomes ?? interrupted).add(outcome ?? 'the start hangs');
     }
   }
   return { interrupted: [...interrupted].sort(), resolved: [...resolved] };
 }
 
-async function describeMember(time: VirtualTime, { store, loaded, identityFile }: Started): Promise<string> {
+async function describeMember({ store, loaded, identityFile }: Started): Promise<string> {
   const { clusterId, logStart, entries, applied } = loaded;
-  const identity = await settle(time, readIdentity(identityFile));
+  const identity = await readIdentity(identityFile);
   expect(identity?.clusterId).toBe(clusterId);
-  const stored = (await settle(time, rebuildState(store))) ?? expect.fail('the state does not load');
+  const stored = await rebuildState(store);
   return [
     clusterId === CLUSTER_ID ? 'old cluster' : 'new cluster',
     `log ${logStart.index} to ${logStart.index + entries.length}`,
