@@ -273,8 +273,9 @@ export class Faults {
   #crashAll(random: Random): void {
     this.#world.faults.add('crashAll');
     for (const host of this.#world.hosts.values()) {
-      if (host.incarnation === undefined) host.disk.crash(drawCut(random));
-      else this.#world.end(host.incarnation, drawCut(random), 'loses power');
+      if (host.incarnation !== undefined) this.#world.end(host.incarnation, drawCut(random), 'loses power');
+      // bit-rot.ts may still be reading the disk of a member that is gone.
+      else if (!host.disk.state.isLocked) host.disk.crash(drawCut(random));
     }
     const downMsMax = pick(random, [100, 1000, 5000]);
     for (const host of this.#world.hosts.values()) {
