@@ -37,21 +37,27 @@ export interface NewLog {
   readonly hardState: HardState;
 }
 
-/** Deletes any log in `folder`, and creates one without entries. If a crash interrupts the call, repeat it. */
+/** Replaces any log in `folder` with an empty one. If a crash interrupts the call, repeat it. Rejects with EngineError. */
 export async function createLog(folder: LogFolder, log: NewLog, sizes = SEGMENT_SIZES): Promise<void> {
   await deleteLog(folder);
   const { logId, metadata, hardState } = log;
   const checkpoint = { metadata, firstSegment: 1 };
   const record = sizeRecord({ sequence: 1, hardState, lastIndex: metadata.logStart.index, entries: [], checkpoint });
   const header = { logId, number: 1, bytes: bytesOfSegmentFor(record, sizes) };
-  await publishFile(folder, segmentName(1), segmentWith(header, record));
+  await publishFile(folder, segmentName(1), segmentWith(header, record)).catch((error: unknown) => {
+    throw asEngineError(error);
+  });
 }
 
-/** Leaves a folder without a log. */
+/** Leaves a folder without a log. Rejects with EngineError. */
 export async function deleteLog(folder: LogFolder): Promise<void> {
-  await folder.create?.();
-  await folder.remove(MARK_NAME);
-  await removeLeftovers(folder, []);
+  try {
+    await folder.create?.();
+    await folder.remove(MARK_NAME);
+    await removeLeftovers(folder, []);
+  } catch (error) {
+    throw asEngineError(error);
+  }
 }
 
 function segmentWith(header: SegmentHeader, record: SizedRecord): Buffer {

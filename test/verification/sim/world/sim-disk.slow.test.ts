@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../server/lib/random.ts';
 import { EngineError, type EngineOp } from '../../../../server/storage/engine/engine.ts';
 import { SECTOR_BYTES } from '../../../../server/storage/log/segment-format.ts';
-import type { StoreDisk } from '../../../../server/storage/store-disk.ts';
+import { firstLog } from '../../../../server/storage/first-state.ts';
+import { startLog, type StoreDisk } from '../../../../server/storage/store-disk.ts';
 import type { DiskBehavior, WriteMoment } from '../../../../testing/virtual/device.ts';
 import { type CutKind, VirtualDisk } from '../../../../testing/virtual/disk.ts';
 import { drive } from '../../../../testing/virtual/event-loop.ts';
@@ -192,6 +193,14 @@ describe('the log files of the simulated disk', () => {
     expect(machine.file).toBe('a---');
     const created = machine.run(machine.store.logFolder.write('new', sectors('a')));
     await expect(created).rejects.toMatchObject({ code: 'ENOSPC' });
+  });
+
+  it('make the creation of a log reject with NO_SPACE on a full disk', async () => {
+    const machine = await Machine.start();
+    machine.behavior.writeError = (needsSpace) => (needsSpace ? new EngineError('NO_SPACE', 'full') : undefined);
+    const applied = { index: 0, term: 0, conf: { voters: [1n], learners: [] }, revision: 1, level: 0 };
+    const created = machine.run(startLog(machine.store, firstLog({ clusterId: 1n, memberId: 1n }, applied)));
+    await expect(created).rejects.toMatchObject({ name: 'EngineError', code: 'NO_SPACE' });
   });
 });
 
