@@ -40,12 +40,6 @@ export const JOIN_THROUGH_LOG = writers(
 );
 export const LATE_READ_RESPONSES = busyWriters(is.strong('messageDelay'), ({ electionMs }) => electionMs <= 500);
 export const ISOLATED_LEADER = busyWriters(is.strong('partitionSymmetric'), is.faultsUpTo(4), impatient);
-/** An isolated leader's entries are replaced by a shorter append, and the member crashes before the next append. */
-export const TRUNCATED_LOG = writers(
-  is.strong('partitionSymmetric', 'crash'),
-  (plan) => plan.snapshotCount >= 20 && plan.appendBytesMax <= 4000,
-  is.busy,
-);
 /** A follower receives a snapshot again after it has applied later entries. */
 export const REPLAYED_SNAPSHOTS = within({ from: SNAPSHOT_REPLAY_SEEDS.from })(hasSnapshotReplay, is.shortLog, is.busy);
 /** Other faults are rare, because a leader change would restart the transfer. */

@@ -155,7 +155,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'truncated entries stay on disk',
-    focus: NARROW.TRUNCATED_LOG,
     hazard: 'Recovery does not drop a replaced log suffix, so the old entries reappear after a restart.',
     replacements: [
       {
@@ -169,6 +168,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
         replace: 'if (entry.index > startIndex) entries[entry.index - startIndex - 1] = entry;',
       },
     ],
+    test: { file: CRASH_STEPS, title: 'a shorter append leaves' },
   },
   {
     name: 'record checksum not verified',

@@ -1,4 +1,4 @@
-/** Crashes a member at every step of the operations that replace its state, and starts it again. */
+/** Crashes a member at every step of the operations that replace its state or a part of its log, and starts it again. */
 import { describe, expect, it } from 'vitest';
 import { forceNewCluster } from '../../../../server/bootstrap/force-new-cluster.ts';
 import { FEATURE_LEVEL } from '../../../../server/lib/feature-level.ts';
@@ -154,6 +154,15 @@ describe('a crash at any step of', () => {
     });
     const after = 'old cluster, log 20 to 20, applied 20, 20 keys, 3 members';
     expect(outcomes).toEqual({ interrupted: [before, after], resolved: [after] });
+  });
+
+  it('a shorter append leaves the old suffix of the log or the new one', async () => {
+    const entries: Entry[] = [{ kind: 'noop', term: 2, index: 6, data: Buffer.alloc(0) }];
+    const outcomes = await outcomesOf(new VirtualTime(), ({ store }) =>
+      store.save({ hardState: { term: 2, vote: 0n, commit: 5 }, entries }),
+    );
+    const after = 'old cluster, log 0 to 6, applied 5, 5 keys, 3 members';
+    expect(outcomes).toEqual({ interrupted: [after, before], resolved: [after] });
   });
 
   it('a forced recovery leaves the old cluster or the new one', async () => {
