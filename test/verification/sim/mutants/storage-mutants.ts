@@ -198,5 +198,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'boots not counted',
     hazard: 'Forward, proposal and read IDs repeat after a restart, so an old response completes a new request.',
     replacements: [{ file: 'storage/open-member-store.ts', find: 'boot: metadata.boot + 1', replace: 'boot: 1' }],
+    test: { file: CRASH_STEPS, title: 'a higher boot count' },
   },
 ];

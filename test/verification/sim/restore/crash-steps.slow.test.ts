@@ -180,3 +180,13 @@ describe('a crash at any step of', () => {
     expect(outcomes).toEqual({ interrupted: [after, before], resolved: [after] });
   });
 });
+
+it('a member that restarts after a power cut has a higher boot count', async () => {
+  const time = new VirtualTime();
+  const member = new Member(time, 0);
+  const first = await settle(time, member.start());
+  member.process.end();
+  member.disk.crash('none');
+  const second = await settle(time, member.start());
+  expect([first?.loaded.boot, second?.loaded.boot]).toEqual([1, 2]);
+});
