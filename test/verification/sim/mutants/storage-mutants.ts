@@ -82,8 +82,20 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'state written before its entries are durable',
     focus: NARROW.LAGGING_FOLLOWERS,
-    hazard: 'The engine flushes the state of entries that the log loses in a crash, and the member cannot start.',
+    hazard:
+      'The engine flushes the state of entries that the log can lose in a crash. ' +
+      'The rule that Raft applies only durable entries is removed.',
     replacements: [
+      {
+        file: 'raft/log.ts',
+        find: 'return Math.min(this.#commitIndex, this.#stableIndex);',
+        replace: 'return this.#commitIndex;',
+      },
+      {
+        file: 'raft/log.ts',
+        find: "    assert(appliedIndex <= stableIndex, 'applied <= stable', pointers);\n",
+        replace: '',
+      },
       {
         file: 'storage/store-writer.ts',
         find: '      await appended;\n      if (ops.length > 0) await this.#engine.write(ops);',
@@ -143,7 +155,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'truncated entries stay on disk',
-    focus: NARROW.TRUNCATED_LOG,
     hazard: 'Recovery does not drop a replaced log suffix, so the old entries reappear after a restart.',
     replacements: [
       {
@@ -157,6 +168,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
         replace: 'if (entry.index > startIndex) entries[entry.index - startIndex - 1] = entry;',
       },
     ],
+    test: { file: CRASH_STEPS, title: 'a shorter append leaves' },
   },
   {
     name: 'record checksum not verified',
@@ -186,5 +198,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'boots not counted',
     hazard: 'Forward, proposal and read IDs repeat after a restart, so an old response completes a new request.',
     replacements: [{ file: 'storage/open-member-store.ts', find: 'boot: metadata.boot + 1', replace: 'boot: 1' }],
+    test: { file: CRASH_STEPS, title: 'a higher boot count' },
   },
 ];

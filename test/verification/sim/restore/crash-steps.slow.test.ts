@@ -1,4 +1,4 @@
-/** Crashes a member at every step of the operations that replace its state, and starts it again. */
+/** Crashes a member at every step of the operations that replace its state or a part of its log, and starts it again. */
 import { describe, expect, it } from 'vitest';
 import { forceNewCluster } from '../../../../server/bootstrap/force-new-cluster.ts';
 import { FEATURE_LEVEL } from '../../../../server/lib/feature-level.ts';
@@ -119,18 +119,18 @@ async function outcomesOf(
       member.process.end();
       member.disk.crash(crash);
       member.stepsLeft = Infinity;
-      const restarted = (await settle(time, member.start())) ?? expect.fail('the member does not restart');
-      (outcomes ?? interrupted).add(await describeMember(time, restarted));
+      const outcome = await settle(time, member.start().then(describeMember)).catch(String);
+      (outcomes ?? interrupted).add(outcome ?? 'the start hangs');
     }
   }
   return { interrupted: [...interrupted].sort(), resolved: [...resolved] };
 }
 
-async function describeMember(time: VirtualTime, { store, loaded, identityFile }: Started): Promise<string> {
+async function describeMember({ store, loaded, identityFile }: Started): Promise<string> {
   const { clusterId, logStart, entries, applied } = loaded;
-  const identity = await settle(time, readIdentity(identityFile));
+  const identity = await readIdentity(identityFile);
   expect(identity?.clusterId).toBe(clusterId);
-  const stored = (await settle(time, rebuildState(store))) ?? expect.fail('the state does not load');
+  const stored = await rebuildState(store);
   return [
     clusterId === CLUSTER_ID ? 'old cluster' : 'new cluster',
     `log ${logStart.index} to ${logStart.index + entries.length}`,
@@ -156,6 +156,15 @@ describe('a crash at any step of', () => {
     expect(outcomes).toEqual({ interrupted: [before, after], resolved: [after] });
   });
 
+  it('a shorter append leaves the old suffix of the log or the new one', async () => {
+    const entries: Entry[] = [{ kind: 'noop', term: 2, index: 6, data: Buffer.alloc(0) }];
+    const outcomes = await outcomesOf(new VirtualTime(), ({ store }) =>
+      store.save({ hardState: { term: 2, vote: 0n, commit: 5 }, entries }),
+    );
+    const after = 'old cluster, log 0 to 6, applied 5, 5 keys, 3 members';
+    expect(outcomes).toEqual({ interrupted: [after, before], resolved: [after] });
+  });
+
   it('a forced recovery leaves the old cluster or the new one', async () => {
     const outcomes = await outcomesOf(new VirtualTime(), async (started) =>
       forceNewCluster({
@@ -170,4 +179,14 @@ describe('a crash at any step of', () => {
     const after = 'new cluster, log 9 to 9, applied 9, 8 keys, 1 members';
     expect(outcomes).toEqual({ interrupted: [after, before], resolved: [after] });
   });
+});
+
+it('a member that restarts after a power cut has a higher boot count', async () => {
+  const time = new VirtualTime();
+  const member = new Member(time, 0);
+  const first = await settle(time, member.start());
+  member.process.end();
+  member.disk.crash('none');
+  const second = await settle(time, member.start());
+  expect([first?.loaded.boot, second?.loaded.boot]).toEqual([1, 2]);
 });
