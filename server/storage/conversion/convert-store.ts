@@ -6,7 +6,7 @@
  *   identity.json replaced    the directory is converted, and the next start deletes the old folder
  *   old folder deleted
  */
-import { statfs } from 'node:fs/promises';
+import { readdir, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../lib/quorate-error.ts';
@@ -18,12 +18,13 @@ import {
   type OldEngine,
   readIdentity,
   type StoredIdentity,
+  updateIdentity,
   writeIdentity,
 } from '../data-dir/identity.ts';
 import { deleteFolders, LOG_FOLDER, refuseLocked, STATE_FOLDER } from '../data-dir/store-folders.ts';
 import { asEngineError, EngineError, type EngineOp, type Pair, type Pause } from '../engine/engine.ts';
 import { holdsWrites } from '../engine/files/engine-folder.ts';
-import { lockFolder } from '../engine/files/lock-file.ts';
+import { LOCK_FILE, lockFolder } from '../engine/files/lock-file.ts';
 import { inSlices } from '../engine/slices.ts';
 import { directoryBytes, ifExists, syncDirectoryEntries } from '../files.ts';
 import { type LogContent, readLog } from '../log/read-log.ts';
@@ -44,62 +45,83 @@ export interface Conversion {
   readonly onProgress: (step: 'verifying' | 'copying' | 'comparing', records: number) => Promise<void>;
 }
 
+/** A verified old store, and the Raft log in it. */
+interface Source {
+  readonly old: OldStore;
+  readonly log: LogContent;
+}
+
 const NEW_FOLDERS = [LOG_FOLDER, STATE_FOLDER];
 
 /**
- * Converts the directory if it is an old one. If it rejects, the old store is unchanged. Only damage in the old files is
- * reported as corruption. Rejects with EngineError LOCKED while a member uses the directory.
+ * Converts the directory if it is an old one. The old store stays unchanged until identity.json is replaced. Only damage in
+ * the old files is reported as corruption. Rejects with EngineError LOCKED while a member uses the directory.
  */
 export async function convertStore(conversion: Conversion): Promise<void> {
   const { directory, identityFile } = conversion;
-  const { oldEngine, phase } = (await readIdentity(identityFile)) ?? {};
-  // No member starts from an unfinished restore, and the next restore deletes its files.
-  if (oldEngine !== undefined && phase !== 'restoring') await convertLocked(conversion, oldEngine);
-  const identity = await readIdentity(identityFile);
-  if (identity?.convertedFrom === undefined) return;
-  await deleteFolders(directory, [identity.convertedFrom]);
-  await syncDirectoryEntries(directory);
-  await writeIdentity(identityFile, { ...identity, convertedFrom: undefined });
-}
-
-async function convertLocked(conversion: Conversion, engine: OldEngine): Promise<void> {
-  const { directory, identityFile } = conversion;
+  const engine = oldFolderOf(await readIdentity(identityFile));
+  if (engine === undefined) return;
+  const folder = join(directory, engine);
   // A member that has not stored its first state yet has no folder.
-  const lock = await ifExists(lockFolder(join(directory, engine)));
+  const lock = await ifExists(lockFolder(folder));
   try {
     // Another process may have converted the directory, or changed its identity, before this one had the lock.
     const identity = await readIdentity(identityFile);
-    if (identity?.oldEngine !== engine || identity.phase === 'restoring') return;
-    // In an earlier phase, the member has acknowledged nothing, and its first boot begins again.
-    if (identity.phase === 'ready') await copyStore(conversion, identity, engine);
-    await writeIdentity(identityFile, { ...identity, oldEngine: undefined, convertedFrom: engine });
+    if (identity === undefined || oldFolderOf(identity) !== engine) return;
+    if (identity.oldEngine !== undefined) await switchStore(conversion, identity, engine);
+    // An earlier start may have ended between replacing the identity file and syncing its name.
+    await syncDirectoryEntries(directory);
+    // A starting member of 0.11.0 may have read the old identity. It must not find data once the lock is released.
+    for (const name of (await ifExists(readdir(folder))) ?? [])
+      if (name !== LOCK_FILE) await rm(join(folder, name), { recursive: true, force: true });
   } finally {
     lock?.release();
   }
+  await deleteFolders(directory, [engine]);
+  await syncDirectoryEntries(directory);
+  await updateIdentity(identityFile, { convertedFrom: undefined });
 }
 
-async function copyStore(conversion: Conversion, identity: StoredIdentity, engine: OldEngine): Promise<void> {
-  const { directory, owner, onProgress } = conversion;
-  const folder = join(directory, engine);
-  if (!(await holdsWrites(folder))) throw emptiedError(identity);
-  const pause: Pause = () => onProgress('verifying', 0);
-  const old = await OldStore.open(directory, engine, pause);
-  const found = await readOldLog(old, await readOldMetadata(old, (version) => checkVersion(version, owner)), pause);
-  const { applied } = await checkStore(found, old, identity, owner);
-  const log = { ...found, hardState: { ...found.hardState, commit: Math.max(found.hardState.commit, applied.index) } };
+/** Returns the folder that is yet to be converted or deleted. That of an unfinished restore is left to the next restore. */
+function oldFolderOf(identity: StoredIdentity | undefined): OldEngine | undefined {
+  return identity?.phase === 'restoring' ? undefined : (identity?.oldEngine ?? identity?.convertedFrom);
+}
+
+/** Writes and compares the copy, and then replaces the identity file. */
+async function switchStore(conversion: Conversion, identity: StoredIdentity, engine: OldEngine): Promise<void> {
+  const { directory, identityFile } = conversion;
+  // In an earlier phase, the member has acknowledged nothing, and its first boot begins again.
+  const source = identity.phase === 'ready' ? await verifyOld(conversion, identity, engine) : undefined;
   await refuseLocked(directory, [STATE_FOLDER]);
   await deleteFolders(directory, NEW_FOLDERS);
   try {
-    await writeCopy(old, log, conversion);
-    await inNewStore(compareCopy(old, log, conversion));
+    if (source !== undefined) {
+      await writeCopy(source, conversion);
+      await inNewStore(compareCopy(source, conversion));
+    }
+    await writeIdentity(identityFile, { ...identity, oldEngine: undefined, convertedFrom: engine });
   } catch (error: unknown) {
+    // The write can fail after it has replaced the file. The copy is then the member's store.
+    if ((await readIdentity(identityFile))?.oldEngine === undefined) throw error;
     await deleteFolders(directory, NEW_FOLDERS);
-    const isOutOfSpace = error instanceof Error && asEngineError(error).code === 'NO_SPACE';
-    throw isOutOfSpace ? await spaceError(directory, folder, error) : error;
+    if (source === undefined || !(error instanceof Error) || asEngineError(error).code !== 'NO_SPACE') throw error;
+    throw await spaceError(join(directory, engine), source.log, error);
   }
 }
 
-async function writeCopy(old: OldStore, log: LogContent, { newDisk, onProgress }: Conversion): Promise<void> {
+async function verifyOld(conversion: Conversion, identity: StoredIdentity, engine: OldEngine): Promise<Source> {
+  const { directory, owner, onProgress } = conversion;
+  if (!(await holdsWrites(join(directory, engine)))) throw emptiedError(identity);
+  const pause: Pause = () => onProgress('verifying', 0);
+  await pause();
+  const old = await OldStore.open(directory, engine, pause);
+  const log = await readOldLog(old, await readOldMetadata(old, (version) => checkVersion(version, owner)), pause);
+  const { applied } = await checkStore(log, old, identity, owner);
+  const commit = Math.max(log.hardState.commit, applied.index);
+  return { old, log: { ...log, hardState: { ...log.hardState, commit } } };
+}
+
+async function writeCopy({ old, log }: Source, { newDisk, onProgress }: Conversion): Promise<void> {
   const disk = newDisk();
   const { engine } = disk;
   try {
@@ -128,12 +150,7 @@ async function writeLog(disk: StoreDisk, { metadata, hardState, entries }: LogCo
   try {
     let slice: readonly Entry[] = [];
     const append = (): Promise<void> => log.append({ entries: slice }).then(pause);
-    await inSlices(
-      entries,
-      ({ data }) => data.length,
-      (next) => (slice = next),
-      append,
-    );
+    await inSlices(entries, bytesOfEntry, (next) => (slice = next), append);
     await log.append({ metadata, hardState });
   } finally {
     await log.close();
@@ -141,29 +158,19 @@ async function writeLog(disk: StoreDisk, { metadata, hardState, entries }: LogCo
 }
 
 /** Opens the copy as a start would, and compares all of it with the old store. */
-async function compareCopy(old: OldStore, log: LogContent, { newDisk, onProgress }: Conversion): Promise<void> {
+async function compareCopy({ old, log }: Source, { newDisk, onProgress }: Conversion): Promise<void> {
   const { engine, logFolder } = newDisk();
   await engine.open({ isReadOnly: true });
   try {
     const { metadata, hardState, entries } = await readLog(logFolder);
-    if (
-      !isDeepStrictEqual(
-        { metadata, hardState, count: entries.length },
-        { metadata: log.metadata, hardState: log.hardState, count: log.entries.length },
-      )
-    )
-      throw differs('the metadata');
+    const isSameHead = isDeepStrictEqual([metadata, hardState], [log.metadata, log.hardState]);
+    if (!isSameHead || entries.length !== log.entries.length) throw differs('the metadata');
     let place = 0;
     const compare = (slice: readonly Entry[]): void => {
       for (const entry of slice)
         if (!isDeepStrictEqual(entry, log.entries[place++])) throw differs(`entry ${entry.index}`);
     };
-    await inSlices(
-      entries,
-      ({ data }) => data.length,
-      compare,
-      () => onProgress('comparing', 0),
-    );
+    await inSlices(entries, bytesOfEntry, compare, () => onProgress('comparing', 0));
     const range = stateRange(metadata.generation);
     const copy = engine.iterate(range);
     let records = 0;
@@ -180,6 +187,10 @@ async function compareCopy(old: OldStore, log: LogContent, { newDisk, onProgress
   } finally {
     await engine.close();
   }
+}
+
+function bytesOfEntry({ data }: Entry): number {
+  return data.length;
 }
 
 function isSamePair([key, value]: Pair, other: Pair | undefined): boolean {
@@ -200,10 +211,11 @@ async function inNewStore(work: Promise<void>): Promise<void> {
   });
 }
 
-/** The copy is usually smaller than the old store, whose WAL is not compressed. The failed attempt shows a lower bound. */
-async function spaceError(directory: string, oldFolder: string, cause: Error): Promise<EngineError> {
-  const { bavail, bsize } = await statfs(directory);
-  const neededBytes = Math.max(await directoryBytes(oldFolder), bavail * bsize) + 4 * SEGMENT_SIZES.segmentBytes;
+/** The new tables take about the space of the old files. The new log is not compressed, and its segments are preallocated. */
+async function spaceError(oldFolder: string, { entries }: LogContent, cause: Error): Promise<EngineError> {
+  const { bavail, bsize } = await statfs(oldFolder);
+  const logBytes = entries.reduce((sum, entry) => sum + bytesOfEntry(entry), 4 * SEGMENT_SIZES.segmentBytes);
+  const neededBytes = (await directoryBytes(oldFolder)) + logBytes;
   const mib = (bytes: number): number => Math.ceil(bytes / 2 ** 20);
   const message = `converting the data directory needs about ${mib(neededBytes)} MiB of free space, and ${mib(bavail * bsize)} MiB \
 are free. The old store is unchanged (${messageOf(cause)})`;
