@@ -1,6 +1,10 @@
 /** A merging iterator over several table files and the WAL. It returns the newest entry of each key, in key order. */
-import { type EngineIterator, engineLimits, type Pair } from '../engine/engine.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { engineLimits, type Pair } from '../engine/engine.ts';
 import type { TableEntry } from './table-entries.ts';
+
+/** The comparisons and entries between two turns of the event loop. Deleted keys cost time, but fill no page. */
+const TURN_WORK_MAX = 10_000;
 
 /** An input of the merge: entries in key order, at most one per key. */
 export interface EntrySource {
@@ -20,9 +24,10 @@ interface Run {
   key: Buffer;
 }
 
-export class TableMerge implements EngineIterator {
+export class TableMerge {
   readonly #runs: Run[];
   #lastKey: Buffer | undefined;
+  #turnWork = 0;
 
   /** Takes ownership of the cursors. */
   constructor(cursors: readonly EntrySource[]) {
@@ -33,6 +38,11 @@ export class TableMerge implements EngineIterator {
     const pairs: Pair[] = [];
     let bytes = 0;
     while (pairs.length < maxEntries && bytes < engineLimits.iterateBytesTarget) {
+      this.#turnWork += this.#runs.length;
+      if (this.#turnWork > TURN_WORK_MAX) {
+        this.#turnWork = 0;
+        await nextTurn();
+      }
       const [run, following] = this.#runs.sort(inOrder);
       if (run === undefined) break;
       if (run.position === run.entries.length) await this.#refill(run);
@@ -47,6 +57,7 @@ export class TableMerge implements EngineIterator {
 
   async #refill(run: Run): Promise<void> {
     run.entries = await run.cursor.next();
+    this.#turnWork += run.entries.length;
     run.position = 0;
     run.key = run.entries[0]?.key ?? run.key;
     if (run.entries.length > 0) return;
