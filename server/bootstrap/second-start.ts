@@ -19,7 +19,10 @@ export async function refuseSecondStart(config: ServerConfig, diskCalls: DiskCal
   // Opening the data directory reports an identity that cannot be read.
   const stored = await diskCalls.watch(readIdentity(identityFileIn(config.dataDir))).catch(() => undefined);
   // No member runs on a new or restored directory, and its start may wait for peers long before it needs its ports.
-  if (stored?.phase !== 'ready' || stored.pendingRestore !== undefined) return;
+  const mayBeRunning = stored?.phase === 'ready' && stored.pendingRestore === undefined;
+  // A member of 0.11.0 that waits for its peers holds no lock, and the conversion would delete its files.
+  const needsConversion = stored?.oldEngine !== undefined;
+  if (!mayBeRunning && !needsConversion) return;
   const urls = [...config.listenPeerUrls, ...config.listenClientUrls, ...(config.listenClientHttpUrls ?? [])];
   let inUse = await findUrlInUse(urls);
   if (inUse === undefined) return;
