@@ -1,7 +1,7 @@
 /**
- * Maintenance.Downgrade. Quorate needs no preparation for a downgrade: members are replaced one by one, and the previous
- * release can join if it supports the cluster's feature level (the version number of the features in use). VALIDATE and ENABLE
- * therefore only check the target release, and CANCEL fails.
+ * Maintenance.Downgrade. In etcd, a successful VALIDATE or ENABLE means that the target release can be started on each member's
+ * data directory. The previous release of Quorate cannot open the directories of this one, so both actions fail, and the error's
+ * detail names the steps that work instead. CANCEL fails too, because no downgrade is ever in progress.
  */
 import {
   type DowngradeRequest,
@@ -13,8 +13,8 @@ import { QuorateError } from '../../lib/quorate-error.ts';
 /** A version, optionally with the release's commit as build metadata: `0.11` or `0.11.0+e4738db3`. */
 const VERSION = /^v?(\d+\.\d+)(?:\.\d+)?(?:\+(\w+))?$/;
 
-/** Throws unless the downgrade's target release supports `level`, the version of the features the cluster uses. */
-export function checkDowngrade({ action, version }: DowngradeRequest, level: number): void {
+/** Throws the reason why the target release cannot run on the members' data. `level` is the cluster's feature level. */
+export function refuseDowngrade({ action, version }: DowngradeRequest, level: number): never {
   if (action === DowngradeAction.CANCEL) throw new QuorateError('NO_DOWNGRADE');
   if (action !== DowngradeAction.VALIDATE && action !== DowngradeAction.ENABLE) {
     throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Downgrade: action ${action}`);
@@ -32,4 +32,7 @@ export function checkDowngrade({ action, version }: DowngradeRequest, level: num
     const detail = `the cluster uses features of level ${level}, and release ${name} supports only up to level ${target.level}`;
     throw new QuorateError('DOWNGRADE_BAD_TARGET', detail);
   }
+  const detail = `release ${name} cannot open the data directories of this release: replace the members one at a time \
+with empty data directories, or restore a backup. The cluster's feature level allows both`;
+  throw new QuorateError('DOWNGRADE_BAD_TARGET', detail);
 }

@@ -13,7 +13,7 @@ import { etcdApiVersion, etcdClusterVersion } from '../../member/etcd-version.ts
 import { alarmNames } from '../../member/health.ts';
 import type { AlarmsReply, Admin, MemberStatus, RequestOptions } from '../../member/member.ts';
 import type { Alarm } from '../../state/model/command.ts';
-import { checkDowngrade } from './downgrade.ts';
+import { refuseDowngrade } from './downgrade.ts';
 import { wireErrors } from '../call/errors.ts';
 import { headerOnly, headerToWire } from '../kv/kv-response.ts';
 import type { UnaryCalls } from '../call/unary-calls.ts';
@@ -62,9 +62,8 @@ export function serveMaintenance(
   });
 
   calls.serve(MaintenanceDefinition, downgrade, async (request) => {
-    const { header, featureLevel } = await member.status();
-    checkDowngrade(request, featureLevel);
-    return { header: headerToWire(header), version: etcdClusterVersion };
+    const { featureLevel } = await member.status();
+    return refuseDowngrade(request, featureLevel);
   });
 
   calls.serve(

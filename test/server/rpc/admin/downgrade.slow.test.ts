@@ -1,10 +1,10 @@
-/** Maintenance.Downgrade checks whether members of the previous release can join the cluster. */
+/** Maintenance.Downgrade reports whether, and by which steps, the cluster can return to the previous release. */
 import {
   DowngradeRequest_DowngradeAction as Action,
   MaintenanceDefinition,
 } from '../../../../proto/gen/etcd/maintenance.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { checkDowngrade } from '../../../../server/rpc/admin/downgrade.ts';
+import { refuseDowngrade } from '../../../../server/rpc/admin/downgrade.ts';
 import { callOn } from '../call-on.ts';
 import { TestServer } from '../test-server.ts';
 
@@ -25,17 +25,21 @@ function useLevel(featureLevel: number): void {
 }
 
 it.each(['0.11', 'v0.11.0', '0.11.0+e4738db3'])(
-  'Maintenance.Downgrade accepts the previous release (%s) unless the cluster uses a later feature level',
-  async (release) => {
+  'Maintenance.Downgrade rejects the previous release (%s), and names the steps that the feature level allows',
+  async (version) => {
     useLevel(10);
-    expect([await downgrade(release), await downgrade(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
-    useLevel(11);
-    expect(await downgrade(release)).toBe('etcdserver: invalid downgrade target version');
+    for (const action of [Action.VALIDATE, Action.ENABLE]) {
+      expect(await downgrade(version, action)).toBe('etcdserver: invalid downgrade target version');
+      expect(() => refuseDowngrade({ action, version }, 10)).toThrow(
+        /cannot open the data directories of this release: replace the members one at a time .* or restore a backup/,
+      );
+      expect(() => refuseDowngrade({ action, version }, 11)).toThrow('supports only up to level 10');
+    }
   },
 );
 
 it('Maintenance.Downgrade names the previous release when it rejects an earlier one', () => {
-  expect(() => checkDowngrade({ action: Action.VALIDATE, version: '0.10' }, 0)).toThrow(
+  expect(() => refuseDowngrade({ action: Action.VALIDATE, version: '0.10' }, 0)).toThrow(
     '0.10 is not the previous release of Quorate, 0.11.0+e4738db3',
   );
 });
