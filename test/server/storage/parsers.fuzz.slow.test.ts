@@ -6,17 +6,16 @@ import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { everyKey } from '../../../server/storage/codec/keys.ts';
 import { EngineError } from '../../../server/storage/engine/engine.ts';
-import { BlockMemory } from '../../../server/storage/engine/files/block-memory.ts';
-import { storedCrcOf } from '../../../server/storage/engine/files/crc32c.ts';
-import { WalSequence } from '../../../server/storage/engine/files/wal-sequence.ts';
-import { readWalEntries } from '../../../server/storage/engine/files/wal-entries.ts';
+import { WalSequence } from '../../../server/storage/conversion/wal-sequence.ts';
+import { WalEntries } from '../../../server/storage/conversion/wal-entries.ts';
 import { readManifest } from '../../../server/storage/engine/files/manifest.ts';
-import { decompressBlock } from '../../../server/storage/engine/files/table-block.ts';
-import { TableCursor } from '../../../server/storage/engine/files/table-cursor.ts';
-import { EntryReader, type TableEntry } from '../../../server/storage/engine/files/table-entries.ts';
-import { findCorruptionInTable } from '../../../server/storage/engine/files/table-file.ts';
+import { decompressBlock } from '../../../server/storage/conversion/table-block.ts';
+import { TableCursor } from '../../../server/storage/conversion/table-cursor.ts';
+import { EntryReader, type TableEntry } from '../../../server/storage/conversion/table-entries.ts';
+import { findCorruptionInTable } from '../../../server/storage/conversion/table-file.ts';
 import { BackupError } from '../../../server/storage/storage-errors.ts';
 import { fuzz, mutationsOf } from '../../harness/fuzz.ts';
+import { fragment, tableBlock as block } from './conversion/old-files.ts';
 import { fileOf, readerOf } from './etcd-snapshot/backup-kit.ts';
 
 const corruption = { rejection: EngineError };
@@ -33,18 +32,6 @@ function saved(bytes: Buffer): string {
   return path;
 }
 
-function checksumOf(bytes: Buffer): Buffer {
-  const checksum = Buffer.alloc(4);
-  checksum.writeInt32LE(storedCrcOf(bytes, 0, bytes.length));
-  return checksum;
-}
-
-/** A fragment of a log or manifest. Its type is 1 for a whole record, or 2, 3 and 4 for the first, middle and last part. */
-function fragment(payload: Buffer, type = 1): Buffer {
-  const checked = Buffer.concat([Buffer.of(type), payload]);
-  return Buffer.concat([checksumOf(checked), Buffer.of(payload.length & 0xff, payload.length >> 8), checked]);
-}
-
 function fragmented(payload: Buffer): Buffer {
   return Buffer.concat(
     [payload.subarray(0, 3), payload.subarray(3, 9), payload.subarray(9)].map((part, at) => fragment(part, 2 + at)),
@@ -52,11 +39,11 @@ function fragmented(payload: Buffer): Buffer {
 }
 
 describe('fuzzing SSTable blocks', () => {
-  const decompress = (stored: Buffer): Buffer =>
-    decompressBlock(Buffer.concat([stored, Buffer.of(1, 0, 0, 0, 0)]), (bytes) => {
-      expect(bytes).toBeLessThanOrEqual(stored.length * 64);
-      return Buffer.alloc(bytes);
-    });
+  const decompress = (stored: Buffer): Buffer => decompressBlock(Buffer.concat([stored, Buffer.of(1, 0, 0, 0, 0)]));
+
+  test('the Snappy decoder rejects an impossible length before it allocates the output', () => {
+    expect(() => decompress(hex('ffffffff07 0061'))).toThrow('cannot decompress to');
+  });
 
   test('the Snappy decoder rejects a copy with offset 0, which would never end', () => {
     const input = hex('c101 0061 fe0000 fe0000 fe0000');
@@ -86,11 +73,6 @@ describe.each([
   },
   { engine: 'RocksDB', index: '0001 62 0023 00000000 01000000', before: '01', after: '04000000 f7cff485b741e288' },
 ])('fuzzing the SSTables of $engine', ({ index, before, after }) => {
-  function block(content: Buffer): Buffer {
-    const checked = Buffer.concat([content, Buffer.of(0)]);
-    return Buffer.concat([checked, checksumOf(checked)]);
-  }
-
   /** A data block, an empty meta index, the index and the footer. `size` is the footer's varint for the size of the index. */
   function table(
     content: Buffer,
@@ -104,7 +86,7 @@ describe.each([
     const path = saved(bytes);
     await findCorruptionInTable(path);
     const place = { path, size: bytes.length, firstKey: hex('00'), lastKey: hex('ff') };
-    const cursor = await TableCursor.open(place, everyKey, new BlockMemory(true));
+    const cursor = new TableCursor(place, everyKey);
     try {
       while ((await cursor.next()).length > 0);
     } finally {
@@ -150,22 +132,20 @@ describe('fuzzing write-ahead logs', () => {
   const write = (first: string, count = '02000000'): Buffer =>
     hex(`${first}00000000000000 ${count} 01 0161 0176 00 0162`);
   const log = Buffer.concat([fragment(write('01')), fragmented(write('03'))]);
-  const readEntries = async (bytes: Buffer): Promise<unknown> =>
-    (await readWalEntries([saved(bytes)], everyKey)).slice(0, Infinity);
-  const follow = (bytes: Buffer): Promise<void> => new WalSequence(0).follow(saved(bytes));
+
+  async function read(bytes: Buffer): Promise<void> {
+    const entries = new WalEntries();
+    await new WalSequence(0).follow(saved(bytes), (batch) => entries.add(batch));
+    for (const source of entries.sources(everyKey)) await source.next();
+  }
 
   test('a write that claims four billion operations is reported as corruption', async () => {
-    await expect(readEntries(fragment(write('01', 'ffffffff')))).rejects.toMatchObject({ code: 'CORRUPTION' });
+    await expect(read(fragment(write('01', 'ffffffff')))).rejects.toMatchObject({ code: 'CORRUPTION' });
   });
 
-  describe.each([
-    ['the entry reader', readEntries],
-    ['the sequence check', follow],
-  ])('%s', (_, read) => {
-    test('parses or cleanly rejects mutated write batches', () =>
-      fuzz(write('01'), (input) => read(fragment(input)), corruption));
-    test('parses or cleanly rejects mutated files', () => fuzz(log, read, corruption));
-  });
+  test('the reader parses or cleanly rejects mutated write batches', () =>
+    fuzz(write('01'), (input) => read(fragment(input)), corruption));
+  test('the reader parses or cleanly rejects mutated files', () => fuzz(log, read, corruption));
 });
 
 test('the bbolt reader parses or cleanly rejects randomly mutated databases', async () => {

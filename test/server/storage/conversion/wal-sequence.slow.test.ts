@@ -1,13 +1,18 @@
 /** Tests that the WAL check accepts whatever a power failure can leave, and reports all else as corruption. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.ts';
-import { WalSequence, repeatedOp } from '../../../../../server/storage/engine/files/wal-sequence.ts';
-
-const BLOCK_BYTES = 32 * 1024;
-const HEADER_BYTES = 7;
+import { WalSequence } from '../../../../server/storage/conversion/wal-sequence.ts';
+import {
+  batchHeader,
+  BLOCK_BYTES,
+  encodeOperation,
+  HEADER_BYTES,
+  overwrite,
+  recordFile,
+  repeatMarker,
+} from './old-files.ts';
 
 let folder: string;
 
@@ -29,38 +34,11 @@ interface Write {
 }
 
 function payloadOf({ first, operations, repeated = 0, bytes = 300 }: Write): Buffer {
-  const header = Buffer.alloc(12);
-  header.writeBigUInt64LE(BigInt(first));
-  header.writeUInt32LE(operations, 8);
-  const { key } = repeatedOp(repeated);
-  const mark = repeated === 0 ? [] : [Buffer.from([0, key.length]), key];
-  return Buffer.concat([header, ...mark, Buffer.alloc(bytes, `write ${first} `)]);
+  const marker = repeated === 0 ? [] : [encodeOperation(repeatMarker(repeated))];
+  return Buffer.concat([batchHeader(first, operations), ...marker, Buffer.alloc(bytes, `write ${first} `)]);
 }
 
-/** Encodes the writes in the engines' WAL format. */
-function logOf(writes: readonly Write[]): Buffer {
-  const parts: Buffer[] = [];
-  let size = 0;
-  const add = (part: Buffer): void => {
-    parts.push(part);
-    size += part.length;
-  };
-  for (const write of writes) {
-    let rest = payloadOf(write);
-    for (let isFirst = true; isFirst || rest.length > 0; isFirst = false) {
-      const room = BLOCK_BYTES - (size % BLOCK_BYTES);
-      if (room < HEADER_BYTES) add(Buffer.alloc(room));
-      const data = rest.subarray(0, BLOCK_BYTES - (size % BLOCK_BYTES) - HEADER_BYTES);
-      rest = rest.subarray(data.length);
-      const piece = Buffer.concat([Buffer.alloc(HEADER_BYTES), data]);
-      piece.writeUInt16LE(data.length, 4);
-      piece[6] = isFirst ? (rest.length === 0 ? 1 : 2) : rest.length === 0 ? 4 : 3;
-      piece.writeInt32LE(storedCrcOf(piece, 6, piece.length));
-      add(piece);
-    }
-  }
-  return Buffer.concat(parts);
-}
+const logOf = (writes: readonly Write[]): Buffer => recordFile(writes.map(payloadOf));
 
 interface Logs {
   readonly files: readonly Buffer[];
@@ -75,14 +53,19 @@ interface Logs {
 /** Returns the last sequence number that the engine would recover, or the message of the corruption error. */
 async function follow({ files, synced = 0, before = 0, last }: Logs): Promise<number | string> {
   const chain = new WalSequence(before, last);
+  let end = before;
+  const recover = ({ first, operations }: Write): boolean => {
+    end = first + operations - 1;
+    return true;
+  };
   try {
     for (const [place, bytes] of files.entries()) {
       const path = join(folder, `${place + 1}.log`);
-      await writeFile(path, bytes);
-      await chain.follow(path);
+      await overwrite(path, bytes);
+      await chain.follow(path, recover);
     }
     chain.checkEnd(synced);
-    return chain.end;
+    return end;
   } catch (error: unknown) {
     return error instanceof Error ? error.message.replaceAll(`${folder}/`, '') : 'no error';
   }
