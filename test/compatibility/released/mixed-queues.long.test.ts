@@ -5,6 +5,7 @@ import { type Client, connect, type Job, type ProcessOptions, type Queue } from 
 import { silentLogger } from '../../../client/lib/logger.ts';
 import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.ts';
 import { quorateMain, requirePeer, useMembers } from '../../harness/etcd.ts';
+import { joinIfReplaced, replaceMember } from './downgrade.ts';
 import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.ts';
 
 const PATIENT = { timeout: 60_000 };
@@ -132,7 +133,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
     { timeout: 600_000 },
     async (firstLeader) => {
       const [sdk, oldMain] = [await releasedSdk(), await buildRelease(PREVIOUS_RELEASE)];
-      await withCluster({ program: 'quorate', main: oldMain }, async (cluster) => {
+      await withCluster({ program: 'quorate', main: oldMain, argsOf: joinIfReplaced }, async (cluster) => {
         const { leader: last, followers } = await cluster.untilSettled();
         const [first, second] = followers as [ClusterMember, ClusterMember];
         const [current, old] = [await open(first.spec.endpoint), await open(first.spec.endpoint, sdk)];
@@ -154,7 +155,8 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
         await restart(cluster, last, quorateMain);
         await shareBacklog(current, old, 'new');
         await runSchedules(old, 'new-schedules');
-        await restart(cluster, last, oldMain);
+        await replaceMember(cluster, last, oldMain);
+        await cluster.untilSettled();
         await expectEqualHashes();
         await Promise.all([current.close(), old.close()]);
       });

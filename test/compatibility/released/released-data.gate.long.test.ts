@@ -1,4 +1,4 @@
-/** The current build opens the data directories and backups of every release, and reads the state of their recipes. */
+/** The current build converts the data directories of every release, restores its backups, and reads its recipes' state. */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -20,14 +20,12 @@ import {
 } from '../../harness/etcd.ts';
 import { freePort } from '../../harness/ports.ts';
 import type { RunningProcess } from '../../harness/process.ts';
-import { needsRocksdb } from '../../harness/rocksdb.ts';
 import { isGate } from '../../harness/seed.ts';
 import { checkSample, recordedStore, releasedFile, RELEASES, unpackMembers } from './released-data.ts';
 import { StoreView } from './store-view.ts';
 
 const run = promisify(execFile);
 const timeoutMs = 180_000;
-const hasRocksdb = needsRocksdb();
 const stores = [
   { archive: 'one-rocksdb', members: 1 },
   { archive: 'one-classic', members: 1 },
@@ -66,8 +64,7 @@ describe.runIf(requirePeer('quorate'))('a data directory of the first release', 
   it.for(stores)(
     '$archive opens with all keys, leases and locks',
     { timeout: timeoutMs },
-    async ({ archive, members }, { skip }) => {
-      skip(archive.endsWith('rocksdb') && !hasRocksdb);
+    async ({ archive, members }) => {
       const specs = await unpackMembers(archive, members, root, 'ab26b6b');
       await Promise.all(specs.map((spec) => start(spec)));
       const expected = await recordedStore(archive);
@@ -136,12 +133,13 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       ...[...ifRecorded('one-rocksdb'), ...ifRecorded('one-classic')].map((archive) => ({ archive, members: 1 })),
       { archive: 'three-classic', members: 3 },
     ];
-    const [cheapest] = archives.filter(({ archive }) => hasRocksdb || !archive.endsWith('rocksdb'));
+    const smallestOfEachEngine = ['rocksdb', 'classic'].map((engine) =>
+      archives.find(({ archive }) => archive.endsWith(engine)),
+    );
 
-    it.for(archives.filter((one) => !isAbridged || one === cheapest))(
+    it.for(archives.filter((one) => !isAbridged || smallestOfEachEngine.includes(one)))(
       'the data directory $archive opens with all data, and the state of its recipes is readable',
-      async ({ archive, members }, { skip }) => {
-        skip(archive.endsWith('rocksdb') && !hasRocksdb);
+      async ({ archive, members }) => {
         const specs = await unpackMembers(archive, members, root, release);
         await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
         for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
@@ -195,7 +193,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
   },
 );
 
-it.runIf(requirePeer('quorate') && hasRocksdb)('a member that release bbed14d6 removed stays stopped', async () => {
+it.runIf(requirePeer('quorate'))('a member that release bbed14d6 removed stays stopped', async () => {
   const [, removed] = await unpackMembers('one-rocksdb', 2, root, 'bbed14d6');
   const member = await startMember('quorate', removed as MemberSpec);
   started.push(member);

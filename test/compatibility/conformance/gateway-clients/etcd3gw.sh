@@ -2,6 +2,6 @@
 set -euo pipefail
 ip link set lo up
 cd "$1"
-node "$2" --data-dir etcd3gw --storage-engine classic-level 2>etcd3gw.log &
+node "$2" --data-dir etcd3gw 2>etcd3gw.log &
 until curl -sf http://127.0.0.1:2379/health; do sleep 0.2; done
 PYTHONPATH=$PWD/python /usr/bin/python3 -m unittest etcd3gw.tests.test_client etcd3gw.tests.test_etcd3gw 2>&1

@@ -8,7 +8,7 @@ cd "$1"
 
 cluster=m1=http://127.0.0.1:2380,m2=http://127.0.0.1:22380,m3=http://127.0.0.1:32380
 start_member() { # name, and what its ports begin with
-  node "$2" --name "$1" --data-dir "$1" --storage-engine classic-level --initial-cluster "$cluster" \
+  node "$2" --name "$1" --data-dir "$1" --initial-cluster "$cluster" \
     --listen-client-urls "http://127.0.0.1:${3}79" --listen-peer-urls "http://127.0.0.1:${3}80" 2>"$1.log" &
 }
 start_member m1 "$2" 23
