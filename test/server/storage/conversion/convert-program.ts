@@ -1,9 +1,9 @@
 /**
  * Converts the directory in its first argument. Like a member, it tries again after a full disk. It prints a line of JSON
- * with each failure and the files that it has left, and a last line with the load on the main thread.
+ * with that failure and the files that it has left, and a last line with the load on the main thread.
  */
 import crypto from 'node:crypto';
-import { readdirSync } from 'node:fs';
+import { readdirSync, renameSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { asEngineError } from '../../../../server/storage/engine/engine.ts';
 import { convert } from './old-directory.ts';
@@ -23,15 +23,15 @@ const sampler = setInterval(() => {
   turnStartMs = cpuMs();
 }, 5);
 
-for (;;) {
-  try {
-    await convert(directory);
-    break;
-  } catch (error: unknown) {
-    const { code, message } = asEngineError(error);
-    if (code !== 'NO_SPACE') throw error;
-    console.log(JSON.stringify({ message, names: readdirSync(directory) }));
-  }
-}
+await convert(directory).catch(async (error: unknown) => {
+  const { code, message } = asEngineError(error);
+  if (code !== 'NO_SPACE') throw error;
+  console.log(JSON.stringify({ message, names: readdirSync(directory) }));
+  // At the same path, strace would inject its fault again into each new thread.
+  const moved = `${directory}.moved`;
+  renameSync(directory, moved);
+  await convert(moved);
+  renameSync(moved, directory);
+});
 clearInterval(sampler);
 console.log(JSON.stringify(load));

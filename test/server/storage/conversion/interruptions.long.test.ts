@@ -133,13 +133,15 @@ describe.runIf(requirePeer('strace') && needsHistory())('a conversion', { timeou
     let deletedCopies = 0;
     for (const call of distinctCalls().filter(({ name }) => !/unlink|rmdir/.test(name))) {
       const { stdout, log } = await interrupt(call, 'error=ENOSPC', '--seccomp-bpf');
-      expect(log, call.line).toContain('(INJECTED)');
+      expect.soft(log, call.line).toContain('(INJECTED)');
       for (const line of stdout.trim().split('\n').slice(0, -1)) {
         const { message, names } = JSON.parse(line);
         const isAfterSwitch = calls.indexOf(call) > calls.findIndex(({ target }) => target?.endsWith('identity.json'));
         if (isAfterSwitch) continue;
-        expect(message, call.line).toContain('needs about 9 MiB of free space');
-        expect(names, call.line).toEqual(['classic-level', 'identity.json', 'revision-times']);
+        // The conversion takes the old folder's lock before it has read any size.
+        const isOldLock = call.path === join(directory, 'classic-level/LOCK');
+        expect.soft(message, call.line).toContain(isOldLock ? 'ENOSPC' : 'needs about 9 MiB of free space');
+        expect.soft(names, call.line).toEqual(['classic-level', 'identity.json', 'revision-times']);
         deletedCopies += 1;
       }
       expect(await contentOf(directory), call.line).toEqual(expected);
