@@ -21,7 +21,7 @@ fs.open = (path, ...args) => {
 };
 
 fs.write = (descriptor, ...args) => {
-  if (segments.has(descriptor) && fs.existsSync(sign)) setTimeout(write, SYNC_MS, descriptor, ...args);
+  if (segments.has(descriptor) && fs.existsSync(sign)) setTimeout(() => write(descriptor, ...args), SYNC_MS);
   else write(descriptor, ...args);
 };
 
