@@ -43,8 +43,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'storage/log/segment-log.ts',
-        find: '    return written;',
-        replace: '    written.catch(() => undefined);\n    return Promise.resolve();',
+        find: '    await written;',
+        replace: '    written.catch(() => undefined);',
       },
     ],
   },
@@ -113,8 +113,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'forced cluster installed without a flush',
-    hazard: 'A crash after a forced recovery erases the only copy of the state.',
-    replacements: [{ file: 'storage/engine-member-store.ts', find: '    await this.#engine.flush();\n', replace: '' }],
+    hazard: 'The log of a forced cluster starts after a state that a crash can still erase.',
+    replacements: [
+      {
+        file: 'storage/store-writer.ts',
+        find: '      await this.#engine.flush();\n      await this.#append({ ...forcedLog',
+        replace: '      await this.#append({ ...forcedLog',
+      },
+    ],
     test: { file: CRASH_STEPS, title: 'a forced recovery leaves' },
   },
   {
