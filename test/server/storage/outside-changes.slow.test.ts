@@ -64,7 +64,8 @@ describe('a store on disk', () => {
     const folder = join(newDirectory(), 'state-db');
     mkdirSync(folder);
     writeFileSync(join(folder, 'LOCK'), '12345\n');
-    onTestFinished((await lockFolder(folder)).release);
+    const lock = await lockFolder(folder);
+    onTestFinished(() => lock.release());
     await expect(lockFolder(folder)).rejects.toMatchObject({ code: 'LOCKED' });
   });
 });
@@ -85,7 +86,7 @@ describe('a store', () => {
   });
 
   it('reports no failure for a reclaim that follows its close', async () => {
-    const onFailure = vi.fn();
+    const onFailure = vi.fn<(error: Error) => void>();
     const { store } = await start(new CrashDisk().mount(), { onFailure });
     await store.close();
     await expect(store.reclaim()).rejects.toMatchObject({ code: 'CLOSED' });
