@@ -76,7 +76,7 @@ export class LogFiles {
   cutPower(choose: (changes: readonly Change[]) => readonly Change[]): number {
     const changes = this.#unsyncedNames.splice(0);
     for (const inode of new Set([...this.#names.values(), ...this.#durableNames.values()]))
-      changes.push(...unsyncedSectors(inode));
+      for (const change of unsyncedSectors(inode)) changes.push(change);
     const kept = choose(changes);
     for (const change of kept) change();
     this.#names = new Map(this.#durableNames);

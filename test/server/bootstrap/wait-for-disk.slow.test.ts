@@ -67,7 +67,7 @@ test('the wait for free disk space ends when its AbortSignal is aborted', async 
 });
 
 test('a member pauses an incoming snapshot while its free disk space is low', async () => {
-  const { space, logged, samples } = spaceOf([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
+  const { space, logged, samples } = spaceOf([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 39 * MIB, 40 * MIB, 0]);
   await space.enoughForState(0);
   await space.enoughForState(30 * MIB);
   await space.enoughForState(30 * MIB);

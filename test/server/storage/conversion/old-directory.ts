@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { everyKey } from '../../../../server/storage/codec/keys.ts';
+import { everyKey, everyStateKey } from '../../../../server/storage/codec/keys.ts';
 import { type Conversion, convertStore } from '../../../../server/storage/conversion/convert-store.ts';
 import { OldStore } from '../../../../server/storage/conversion/old-store.ts';
 import { identityFileIn } from '../../../../server/storage/data-dir/data-directory.ts';
@@ -44,7 +44,7 @@ export async function contentOf(directory: string) {
   const { engine, logFolder } = diskStore(directory);
   await engine.open({ isReadOnly: true });
   try {
-    const iterator = engine.iterate(everyKey);
+    const iterator = engine.iterate(everyStateKey);
     const state: string[] = [];
     for (let page = await iterator.next(1_000); page.length > 0; page = await iterator.next(1_000))
       state.push(...page.map(([key, value]) => `${key.toString('hex')} ${value.toString('hex')}`));

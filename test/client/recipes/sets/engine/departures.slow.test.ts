@@ -115,10 +115,13 @@ describe('a partition worker that closes after an outage', () => {
     const { healClient } = await loseLeases();
     healClient();
     await cluster.advance(RECONNECT_MS);
+    // Three workers have shared four partitions, and their random IDs decide which of them had two.
+    const ownShare = running.size;
+    expect([1, 2]).toContain(ownShare);
     healFirst();
     await cluster.advance(ms);
     await cluster.advanceUntil(first.close());
     await cluster.advance(RECONNECT_MS);
-    expect(running.size).toBe(2);
+    expect(running.size).toBe(ownShare);
   });
 });
