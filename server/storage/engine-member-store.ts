@@ -31,7 +31,7 @@ export class EngineMemberStore implements MemberStore {
   readonly #knownLevel: number;
   readonly #cleaner: RangeCleaner;
   readonly #guard: ReadGuard;
-  /** What `load` returns. It is dropped then, so that the entries do not stay in memory. */
+  /** The data read at startup. `load` returns it and clears this field, so that the log entries can be freed. */
   #unloaded: LoadedMember | undefined;
   /** The generation under which the next copy of the state is stored. It exceeds every generation in use. */
   #nextGeneration: number;

@@ -137,7 +137,7 @@ export class SegmentLog {
     this.#prepareSpare();
   }
 
-  /** What the completed appends have stored. */
+  /** The position of the log after the last completed append. Pending appends are not included. */
   get position(): LogPosition {
     return this.#position;
   }

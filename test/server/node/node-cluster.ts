@@ -41,7 +41,7 @@ export interface RunningMember extends MemberServices {
   readonly diagnosis: NodeDiagnosis;
   readonly stats: Stats;
   readonly store: MemberStore;
-  /** What the member loaded from its disk at startup, with the applied point after the replay. */
+  /** The data that the member loaded from disk at startup. Its applied index includes the replayed log entries. */
   readonly loaded: LoadedMember;
   /** The number of committed entries that the stored state lacked at startup. */
   readonly replayed: number;

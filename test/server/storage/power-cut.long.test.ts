@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { firstSeed, runs } from '../../harness/seed.ts';
 import { cutRun, ENDINGS, expectedContents, isAllowed, SCRIPTS, type Step } from './power-cut.ts';
 
-/** Only every so many operations of a recovery are cut. The offset changes with the first crash. */
+/** A second power failure is injected at every STRIDE-th disk operation of a recovery, from a varying offset. */
 const STRIDE = runs({ always: 5, nightly: 1 });
 
 describe.each(ENDINGS)("a member's store after a %s, and a power cut during the next start", (ending) => {

@@ -83,7 +83,7 @@ export class Caller {
     this.#waiting.clear();
   }
 
-  /** Returns the client of an iterator that the worker has opened, or has been asked to open. */
+  /** Returns a proxy that forwards calls to the worker's iterator `id`. The request to open it may still be pending. */
   iterator(id: number): EngineIterator {
     return {
       next: async (maxEntries) => {

@@ -1,7 +1,10 @@
 /** Classifies the errors of RocksDB's binding, most of which have only RocksDB's message text. */
 import type { EngineErrorCode } from '../engine.ts';
 
-/** What damaged files cause in a read. The code CORRUPTION can make a member replace its data, so the list is explicit. */
+/**
+ * Matches the RocksDB read errors that indicate damaged files. Other errors are not treated as damage, because the code
+ * CORRUPTION can make a member replace its data.
+ */
 const DAMAGE_IN_READ = /Input\/output error|No such file|NotFound|Invalid argument|Not implemented|[Nn]ot supported/;
 
 export function errorCodeOf(message: string, isRead: boolean): EngineErrorCode {
