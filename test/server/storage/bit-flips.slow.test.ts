@@ -42,8 +42,8 @@ describe('startup with a randomly corrupted file', () => {
         } catch (error: unknown) {
           if (!isRefusal(error)) throw new Error(`${what}: ${String(error)}`, { cause: error });
           expect(error.message, what).toMatch(/identity|raft-log|state-db|its database is empty|the state is at index/);
-          // A failed startup must leave the files unchanged, so that an operator can still inspect them.
-          // A corrupt block is found only while the state loads, after the start was recorded. All tables must remain then.
+          // A failed startup must leave the files unchanged, so that an operator can still inspect them. The exception is
+          // a corrupt block of a table, which is found after the boot was counted. The tables must still be unchanged.
           if (what.endsWith('.sst')) expect(tablesOf(contentsOf(copy)), what).toEqual(tablesOf(corrupted));
           else expect(contentsOf(copy), what).toEqual(corrupted);
           refused += 1;

@@ -1,6 +1,6 @@
 /** Helpers for the tests of a store on a real disk. */
 import { hash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { onTestFinished } from 'vitest';
@@ -44,6 +44,13 @@ export const segmentsIn = (folder: string): readonly string[] => filesIn(folder,
 export function contentsOf(folder: string): Readonly<Record<string, string>> {
   const files = filesIn(folder).filter((path) => !/^(LOCK|LOG)/.test(basename(path)));
   return Object.fromEntries(files.map((path) => [path.slice(folder.length), hash('sha1', readFileSync(path))]));
+}
+
+/** Flips the lowest bit of the byte at offset `at`, in place. */
+export function flipBit(path: string, at: number): void {
+  const bytes = readFileSync(path);
+  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+  writeFileSync(path, bytes, { flag: 'r+' });
 }
 
 /** Opens and loads the store of a data directory. It is closed when the test ends. */

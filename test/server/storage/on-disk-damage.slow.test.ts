@@ -1,5 +1,5 @@
 /** Tests an open store whose files another program deletes, empties, moves or replaces. */
-import fs, { cpSync, mkdirSync, readFileSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import fs, { cpSync, mkdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, type MockInstance, onTestFinished, vi } from 'vitest';
@@ -9,6 +9,7 @@ import {
   contentsOf,
   fileIn,
   filesIn,
+  flipBit,
   killedCopyOf,
   lastIndexIn,
   openOnDisk,
@@ -296,10 +297,4 @@ function spyOnFiles<Name extends 'rename' | 'statfs'>(name: Name): MockInstance<
     syncBuiltinESMExports();
   });
   return spy as never;
-}
-
-function flipBit(path: string, at: number): void {
-  const bytes = readFileSync(path);
-  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
-  writeFileSync(path, bytes, { flag: 'r+' });
 }

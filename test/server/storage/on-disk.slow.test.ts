@@ -1,11 +1,20 @@
-/** Tests the start of a store on a real disk: after a kill, with lost files, and with a torn manifest. */
+/** Tests the start of a store on a real disk: after a kill, with lost files, with a corrupt table, and with a torn manifest. */
 import { randomBytes } from 'node:crypto';
 import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { startFailure } from '../../../server/wiring/exit-mapping.ts';
-import { contentsOf, fileIn, filesIn, killedCopyOf, lastIndexIn, openOnDisk, temporaryFolder } from './disk-kit.ts';
-import { applied, entry, failureOf, hard, meta, putRevision } from './member-kit.ts';
+import {
+  contentsOf,
+  fileIn,
+  filesIn,
+  flipBit,
+  killedCopyOf,
+  lastIndexIn,
+  openOnDisk,
+  temporaryFolder,
+} from './disk-kit.ts';
+import { applied, dumpState, entry, failureOf, hard, meta, putRevision } from './member-kit.ts';
 
 const ENTRIES = 30;
 
@@ -87,6 +96,60 @@ describe('a store on a real disk', () => {
     await lastIndexIn(directory);
     cpSync(copy, directory, { recursive: true });
     expect((await expectRefused(directory)).message).toContain('two copies of the state');
+  });
+});
+
+describe('a store with a corrupt block in a table', () => {
+  /** RocksDB starts a compaction when it opens with this many tables that were never compacted. */
+  const NEW_TABLES = 4;
+  const LARGE_ENTRIES = 10;
+  /** This offset is in the middle of the first table, whose blocks the checks at startup do not read. */
+  const CORRUPT_AT = 100_000;
+  const oldestTable = (directory: string): string => filesIn(directory, /\.sst$/)[0] ?? '';
+  const tablesIn = (directory: string) =>
+    Object.entries(contentsOf(directory)).flatMap(([path, hash]) =>
+      path.endsWith('.sst') ? [[basename(path), hash]] : [],
+    );
+
+  it('loses no table or entry in refused starts, even if each of them starts a compaction', async () => {
+    const directory = join(temporaryFolder(), 'data');
+    const { store, engine } = await openOnDisk(directory);
+    const save = (index: number): Promise<void> => {
+      const writes = [putRevision(index + 1, 0, 'k', randomBytes(20_000).toString('latin1'))];
+      return store.save({
+        hardState: hard(1, index),
+        entries: [entry(index, 1, '')],
+        state: { writes, applied: applied(index, 1) },
+      });
+    };
+    for (let index = 1; index <= LARGE_ENTRIES; index += 1) await save(index);
+    await store.reclaim();
+    flipBit(oldestTable(directory), CORRUPT_AT);
+    for (let table = 1; table <= NEW_TABLES; table += 1) {
+      await save(LARGE_ENTRIES + table);
+      await store.readRevisions([]);
+      // The last flush starts a compaction, whose failure it may report.
+      await engine.flush().catch(() => undefined);
+    }
+    await store.close();
+    const tables = tablesIn(directory);
+    expect(tables).toHaveLength(1 + NEW_TABLES);
+
+    for (let start = 0; start < 2; start += 1) {
+      const opened = await openOnDisk(directory);
+      const failure = await failureOf(opened.store.openState().then((records) => dumpState(records, 1_000)));
+      // RocksDB logs the failure of the compaction.
+      await expect
+        .poll(() => readFileSync(fileIn(directory, /LOG$/), 'utf8'), { timeout: 30_000 })
+        .toContain('Compaction error');
+      await opened.store.close();
+      expect(startFailure(failure)).toMatchObject({ reason: 'badDataDir' });
+      expect(failure.message).toContain(oldestTable(directory));
+      expect(tablesIn(directory)).toEqual(tables);
+    }
+
+    flipBit(oldestTable(directory), CORRUPT_AT);
+    expect(await lastIndexIn(directory)).toBe(LARGE_ENTRIES + NEW_TABLES);
   });
 });
 
