@@ -110,18 +110,21 @@ describe('a partition worker that closes after an outage', () => {
     await join(first, client);
     const healFirst = cluster.isolate(first);
     await cluster.advance(TTL_MS + 10_000);
+    // `client` must see both joins at once, so that it hands over only the two partitions that `first` had. Any other free
+    // partition would keep the reservation by itself.
+    const showJoins = cluster.isolate(client);
     await join(other, operator);
+    showJoins();
+    await cluster.advance(RECONNECT_MS);
     cluster.isolate(operator);
     const { healClient } = await loseLeases();
     healClient();
     await cluster.advance(RECONNECT_MS);
-    // Three workers have shared four partitions, and their random IDs decide which of them had two.
-    const ownShare = running.size;
-    expect([1, 2]).toContain(ownShare);
+    expect(running.size).toBe(2);
     healFirst();
     await cluster.advance(ms);
     await cluster.advanceUntil(first.close());
     await cluster.advance(RECONNECT_MS);
-    expect(running.size).toBe(ownShare);
+    expect(running.size).toBe(2);
   });
 });
