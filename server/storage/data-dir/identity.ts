@@ -3,6 +3,7 @@
  * looks like a new one. Only this file shows that such a member is not new.
  */
 import { assert } from '../../../common/assert.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { type BootstrapDisks, isDated } from './bootstrap-disks.ts';
 import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.ts';
@@ -152,20 +153,16 @@ export async function readIdentity(file: IdentityFile): Promise<StoredIdentity |
   return text === undefined ? undefined : parseIdentity(text);
 }
 
-/** The latest update of each file. */
-const updates = new WeakMap<IdentityFile, Promise<void>>();
+const updateQueues = new WeakMap<IdentityFile, SerialQueue>();
 
 /** Changes fields of the stored identity, if there is one. Concurrent updates of a file run in order, so none is lost. */
 export function updateIdentity(file: IdentityFile, changes: Partial<StoredIdentity>): Promise<void> {
-  const apply = async (): Promise<void> => {
+  return updateQueues.getOrInsert(file, new SerialQueue()).run(async () => {
     const identity = await readIdentity(file);
     if (identity === undefined) return;
     const isChanged = Object.entries(changes).some(([name, value]) => Reflect.get(identity, name) !== value);
     if (isChanged) await writeIdentity(file, { ...identity, ...changes });
-  };
-  const update = updates.get(file)?.then(apply, apply) ?? apply();
-  updates.set(file, update);
-  return update;
+  });
 }
 
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {

@@ -1,4 +1,5 @@
 /** The identity file of a running member, whose content stays in memory so that a deleted or emptied file can be rewritten. */
+import { SerialQueue } from '../../lib/serial-queue.ts';
 import { DataDirectoryError } from '../storage-errors.ts';
 import { type IdentityFile, parseIdentity } from './identity.ts';
 
@@ -7,7 +8,7 @@ export class KeptIdentityFile implements IdentityFile {
   /** Undefined until `keep`, because a starting member must see the changes that a restore makes. */
   #text: string | undefined;
   /** Writes run in order, because they share a temporary file. */
-  #writing: Promise<unknown> = Promise.resolve();
+  readonly #turns = new SerialQueue();
 
   constructor(file: IdentityFile) {
     this.#file = file;
@@ -15,7 +16,7 @@ export class KeptIdentityFile implements IdentityFile {
 
   /** Remembers the content. Call it when the member has loaded its data. */
   async keep(): Promise<void> {
-    await this.#inTurn(async () => {
+    await this.#turns.run(async () => {
       this.#text = await this.#file.read();
     });
   }
@@ -26,7 +27,7 @@ export class KeptIdentityFile implements IdentityFile {
 
   /** Rejects instead of overwriting the identity of another member, as in a directory that has replaced this member's. */
   write(text: string): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#turns.run(async () => {
       if ((await this.#state()) === 'foreign')
         throw new DataDirectoryError('WRONG_MEMBER', 'identity.json is no longer that of this member');
       await this.#file.write(text);
@@ -36,12 +37,12 @@ export class KeptIdentityFile implements IdentityFile {
 
   /** `short` includes a missing file. `foreign` is unreadable, or has other IDs. */
   check(): Promise<'intact' | 'short' | 'foreign'> {
-    return this.#inTurn(() => this.#state());
+    return this.#turns.run(() => this.#state());
   }
 
   /** Rewrites a short file. Returns whether it has done so. */
   repair(): Promise<boolean> {
-    return this.#inTurn(async () => {
+    return this.#turns.run(async () => {
       if (this.#text === undefined || (await this.#state()) !== 'short') return false;
       await this.#file.write(this.#text);
       return true;
@@ -54,12 +55,6 @@ export class KeptIdentityFile implements IdentityFile {
     const found = (await this.#file.read()) ?? '';
     if (idsIn(found) === idsIn(kept)) return 'intact';
     return kept.startsWith(found) ? 'short' : 'foreign';
-  }
-
-  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    const result = this.#writing.then(work);
-    this.#writing = result.catch(() => undefined);
-    return result;
   }
 }
 

@@ -2,6 +2,7 @@
  * Deletes unreferenced key ranges in small batches, interleaved with the engine's other writes. The caller decides what
  * is garbage. A crash during the cleanup is harmless, because the next startup finds the leftovers.
  */
+import { SerialQueue } from '../../lib/serial-queue.ts';
 import { EngineError, type Engine, type EngineOp, type KeyRange } from './engine.ts';
 
 /** Keys deleted per batch. A batch of this size blocks the main thread for well under a millisecond. */
@@ -13,7 +14,7 @@ const COMPACT_FROM_BYTES = 16 * 1024 * 1024;
 
 export class RangeCleaner {
   readonly #engine: Engine;
-  #work: Promise<void> = Promise.resolve();
+  readonly #queue = new SerialQueue();
   #isStopped = false;
 
   constructor(engine: Engine) {
@@ -22,9 +23,7 @@ export class RangeCleaner {
 
   /** Deletes the range after the ranges queued earlier. Resolves when it is empty or the cleaner is stopped. */
   clean(range: KeyRange): Promise<void> {
-    const work = this.#work.then(() => this.#deleteAll(range));
-    this.#work = work.catch(() => undefined);
-    return work;
+    return this.#queue.run(() => this.#deleteAll(range));
   }
 
   /** Deletes the range in the background. An engine error is ignored: a failed write also makes the next save fail. */
@@ -36,7 +35,7 @@ export class RangeCleaner {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    await this.#work;
+    await this.#queue.settled();
   }
 
   async #deleteAll(range: KeyRange): Promise<void> {
