@@ -44,6 +44,12 @@ export async function syncPath(path: string, flags: 'r' | 'r+'): Promise<void> {
   }
 }
 
+/** Returns the device and inode of a path, which change if another file or folder takes it. Undefined if it is missing. */
+export async function inodeOf(path: string): Promise<string | undefined> {
+  const found = await ifExists(stat(path, { bigint: true }));
+  return found && `${found.dev} ${found.ino}`;
+}
+
 /** Returns the result of `reading`, or undefined if it fails with ENOENT. */
 export async function ifExists<T>(reading: Promise<T>): Promise<T | undefined> {
   try {

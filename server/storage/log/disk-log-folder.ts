@@ -7,7 +7,7 @@ import type { DiskCalls } from '../disk-calls.ts';
 import { asEngineError } from '../engine/engine.ts';
 import { lostFiles, readFailure } from '../engine/files/corruption.ts';
 import { HeldPath } from '../engine/files/held-path.ts';
-import { ifExists, makeDurableFolder, syncDirectoryEntries, syncPath } from '../files.ts';
+import { ifExists, inodeOf, makeDurableFolder, syncDirectoryEntries, syncPath } from '../files.ts';
 import type { LogFolder, SyncedFile } from './log-folder.ts';
 
 /**
@@ -27,7 +27,7 @@ export function diskLogFolder(path: string, calls?: DiskCalls): LogFolder {
   /** The folder in which the log has opened its files. */
   let ownFolder: string | undefined;
   const assertOwnFolder = async (): Promise<void> => {
-    if (ownFolder !== undefined && (await identify(path)) !== ownFolder) throw lostFiles(path);
+    if (ownFolder !== undefined && (await inodeOf(path)) !== ownFolder) throw lostFiles(path);
   };
   /** Keeps a call by path out of a folder that has replaced the log's. If the folder is gone, that is the call's error. */
   const inOwnFolder = async <T>(call: () => Promise<T>): Promise<T> => {
@@ -55,7 +55,7 @@ export function diskLogFolder(path: string, calls?: DiskCalls): LogFolder {
     remove: (name) => inOwnFolder(() => rm(join(path, name), { force: true })),
     sync: () => watched(inOwnFolder(() => syncDirectoryEntries(path))),
     async openSynced(name) {
-      ownFolder ??= await identify(path);
+      ownFolder ??= await inodeOf(path);
       return inOwnFolder(() => openSynced(join(path, name), calls));
     },
     async openCached(name) {
@@ -77,11 +77,6 @@ export function diskLogFolder(path: string, calls?: DiskCalls): LogFolder {
       return size === bytes ? undefined : `${file} has ${size} bytes, and ${bytes} were written`;
     },
   };
-}
-
-async function identify(folder: string): Promise<string | undefined> {
-  const found = await ifExists(stat(folder, { bigint: true }));
-  return found && `${found.dev} ${found.ino}`;
 }
 
 async function openSynced(path: string, calls: DiskCalls | undefined): Promise<SyncedFile> {
