@@ -3,7 +3,7 @@ import { setPriority } from 'node:os';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../../../common/assert.ts';
 import { messageOf } from '../../../lib/quorate-error.ts';
-import type { Bounds, DatabaseCalls, Request, Response } from './calls.ts';
+import type { Bounds, CallName, DatabaseCalls, Request, Response } from './calls.ts';
 import { type Cursor, Database, nextPage } from './database.ts';
 import { errorCodeOf } from './errors.ts';
 import { buffersOf, type Packed } from './packed-records.ts';
@@ -12,6 +12,9 @@ export interface WorkerSettings {
   /** The nice value of this thread, which RocksDB's own threads inherit. */
   readonly priority: number | undefined;
 }
+
+/** The calls that only read, in which an I/O error or a missing file means corruption. A read-only `open` is one too. */
+const READ_CALLS: ReadonlySet<CallName> = new Set(['getMany', 'nextPage', 'scrubBlocks', 'scrubMetadata']);
 
 let database: Database | undefined;
 /** The iterators of each port, by their number. An iterator that has failed is replaced by its error. */
@@ -108,7 +111,7 @@ function serve(port: MessagePort): DatabaseCalls {
       const result: unknown = await Reflect.apply(calls[name], calls, args);
       port.postMessage({ id, result } satisfies Response, Array.isArray(result) ? buffersOf(result as Packed) : []);
     } catch (error: unknown) {
-      const isRead = name === 'open' ? args[1] === true : /^(getMany|nextPage|scrub)/.test(name);
+      const isRead = name === 'open' ? args[1] === true : READ_CALLS.has(name);
       const message = `rocksdb: ${messageOf(error)}`;
       const code = errorCodeOf(message, isRead && error !== writeFailure);
       port.postMessage({ id, error: { code, message } } satisfies Response);
