@@ -60,7 +60,7 @@ export function hardStateMessage({ term, vote, commit }: HardState): raftProto.H
 }
 
 export function hardStateFrom({ term, vote, commit }: raftProto.HardState): HardState {
-  return { term: safe(term), vote, commit: safe(commit) };
+  return { term: unsigned(term), vote, commit: unsigned(commit) };
 }
 
 export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: StateMark = UNMARKED): Uint8Array {
@@ -80,10 +80,10 @@ export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: State
 export function decodeApplied(payload: Buffer): AppliedPoint {
   const { index, term, conf, revision, level } = storageProto.AppliedPoint.decode(payload);
   return {
-    index: safe(index),
-    term: safe(term),
+    index: unsigned(index),
+    term: unsigned(term),
     conf: confFrom(conf),
-    revision: safe(revision),
+    revision: unsigned(revision),
     level,
   };
 }
@@ -91,7 +91,7 @@ export function decodeApplied(payload: Buffer): AppliedPoint {
 /** Decodes the state's hash and the index at which it diverged, if any, from the record of the last applied entry. */
 export function decodeMark(payload: Buffer): StateMark {
   const { sum, refutedIndex } = storageProto.AppliedPoint.decode(payload);
-  return { sum: sum && stateHashFrom(sum), divergedIndex: safe(refutedIndex) };
+  return { sum: sum && stateHashFrom(sum), divergedIndex: unsigned(refutedIndex) };
 }
 
 /** Converts a state hash to the protobuf message that is both stored and sent to peers. */
@@ -100,7 +100,7 @@ export function stateHashMessage({ origin, sum }: StateHash): storageProto.State
 }
 
 export function stateHashFrom({ origin, sum }: storageProto.StateSum): StateHash {
-  return { origin: safe(origin), sum };
+  return { origin: unsigned(origin), sum };
 }
 
 export function encodeMember(member: MemberRecord): Uint8Array {
@@ -140,13 +140,13 @@ export function decodeLease(payload: Buffer): LeaseInfo {
     storageProto.StoredLease.decode(payload);
   const lease = {
     id,
-    ttlMs: safe(ttlMs),
-    remainingMs: safe(remainingMs),
-    grantedIndex: safe(grantedIndex),
+    ttlMs: unsigned(ttlMs),
+    remainingMs: unsigned(remainingMs),
+    grantedIndex: unsigned(grantedIndex),
     ...outageGraceOf({ outageGraceMs }),
   };
   if (client !== '') return { ...lease, client };
-  return owner === 0n ? lease : { ...lease, owner: safe(owner) };
+  return owner === 0n ? lease : { ...lease, owner: unsigned(owner) };
 }
 
 /** Encodes a record that consists of one integer, such as the compacted revision. */
@@ -155,7 +155,7 @@ export function encodeNumber(value: number): Uint8Array {
 }
 
 export function decodeNumber(payload: Buffer): number {
-  return safe(payload.readBigUInt64BE(0));
+  return unsigned(payload.readBigUInt64BE(0));
 }
 
 export function encodeSnapshotHeader({ formatVersion, clusterId, meta, revision }: SnapshotHeader): Uint8Array {
@@ -165,7 +165,7 @@ export function encodeSnapshotHeader({ formatVersion, clusterId, meta, revision 
 
 export function decodeSnapshotHeader(payload: Buffer): SnapshotHeader {
   const { formatVersion, clusterId, meta, revision } = storageProto.SnapshotHeader.decode(payload);
-  return { formatVersion, clusterId, meta: snapshotMetaFrom(meta), revision: safe(revision) };
+  return { formatVersion, clusterId, meta: snapshotMetaFrom(meta), revision: unsigned(revision) };
 }
 
 export function encodeSnapshotTrailer({ records, bytes, crc }: SnapshotTrailer): Uint8Array {
@@ -174,8 +174,8 @@ export function encodeSnapshotTrailer({ records, bytes, crc }: SnapshotTrailer):
 
 export function decodeSnapshotTrailer(payload: Buffer): SnapshotTrailer {
   return {
-    records: safe(payload.readBigUInt64BE(0)),
-    bytes: safe(payload.readBigUInt64BE(8)),
+    records: unsigned(payload.readBigUInt64BE(0)),
+    bytes: unsigned(payload.readBigUInt64BE(8)),
     crc: payload.readUInt32BE(16),
   };
 }
@@ -187,7 +187,7 @@ export function snapshotMetaMessage({ term, index, conf }: SnapshotMeta): raftPr
 
 export function snapshotMetaFrom(message: raftProto.SnapshotMeta | undefined): SnapshotMeta {
   if (message === undefined) throw new RangeError('the snapshot point is missing');
-  return { term: safe(message.term), index: safe(message.index), conf: confFrom(message.conf) };
+  return { term: unsigned(message.term), index: unsigned(message.index), conf: confFrom(message.conf) };
 }
 
 export function confMessage({ voters, learners }: ConfState): raftProto.ConfState {
@@ -212,7 +212,7 @@ function uint64(value: bigint): Buffer {
 }
 
 /** Converts an index, term or revision to a number. Throws RangeError unless it is a non-negative safe integer. */
-function safe(value: bigint): number {
-  if (value < 0n) throw new RangeError(`${value} is not a safe integer`);
+function unsigned(value: bigint): number {
+  if (value < 0n) throw new RangeError(`${value} is negative`);
   return safeInteger(value);
 }
