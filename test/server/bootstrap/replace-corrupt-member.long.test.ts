@@ -1,6 +1,6 @@
 /** Tests that a member with corrupt data rejoins automatically, but only if its peers have a quorum without it. */
 import { existsSync } from 'node:fs';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -14,7 +14,7 @@ import { initialClusterOf, memberFlags, type PeerUrls } from '../../harness/memb
 import { freePort } from '../../harness/ports.ts';
 import { idOf, untilVoting } from '../../integration/members-client.ts';
 import { backUp, runRestore } from '../../integration/restoring.ts';
-import { segmentsIn } from '../storage/disk-kit.ts';
+import { flipBit, segmentsIn } from '../storage/disk-kit.ts';
 
 const NAMES = ['a', 'b', 'c'] as const;
 type Name = (typeof NAMES)[number];
@@ -53,12 +53,9 @@ async function stop(name: Name): Promise<void> {
 }
 
 /** Flips one bit in the first record of the log. */
-async function corrupt(name: Name): Promise<void> {
-  const [file = ''] = segmentsIn(join(folder, name));
-  const bytes = await readFile(file);
-  const at = SEGMENT_HEADER_BYTES + FRAME_HEADER_BYTES;
-  bytes.writeUInt8(bytes.readUInt8(at) ^ 4, at);
-  await writeFile(file, bytes);
+function corrupt(name: Name): void {
+  const [oldestSegment = ''] = segmentsIn(join(folder, name));
+  flipBit(oldestSegment, SEGMENT_HEADER_BYTES + FRAME_HEADER_BYTES);
 }
 
 it('a corrupt member rejoins under a new ID, and deletes its corrupt data once it is a voter', async () => {
@@ -69,7 +66,7 @@ it('a corrupt member rejoins under a new ID, and deletes its corrupt data once i
   const url = urls['c'] ?? '';
   const former = await idOf(a, url);
   await stop('c');
-  await corrupt('c');
+  corrupt('c');
   // Retry, because the peers may not have noticed yet that the member is down.
   await expect
     .poll(async () =>
@@ -97,7 +94,7 @@ it('a corrupt member keeps its data and fails to start if the healthy members ha
   for (let key = 0; key < 50; key += 1) await client.kv.put(`k${key}`, 'v');
   await client.close();
   await Promise.all([stop('b'), stop('c')]);
-  await corrupt('c');
+  corrupt('c');
   await expect(start('c')).rejects.toMatchObject({ reason: 'badDataDir' });
   await stop('a');
   await expect(start('c')).rejects.toMatchObject({ reason: 'badDataDir' });
@@ -125,7 +122,7 @@ it('the member that bootstrapped a restored cluster rejoins that cluster after i
   await untilVoting(b, a);
   await untilVoting(await start('c'), a);
   await stop('a');
-  await corrupt('a');
+  corrupt('a');
   await expect
     .poll(() =>
       start('a').then(

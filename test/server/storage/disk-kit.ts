@@ -1,6 +1,6 @@
 /** Helpers for the tests of a store on a real disk. */
 import { hash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { onTestFinished } from 'vitest';
@@ -15,9 +15,9 @@ import { dumpState, entry, hard, meta, openStore, stateUpTo } from './member-kit
 export const SEGMENT_SIZES = { segmentBytes: 4096, reservedBytes: 512 };
 const ENTRY_DATA = 'd'.repeat(300);
 
-/** Returns a new folder, which is deleted when the test ends. */
+/** Returns the real path of a new folder, which is deleted when the test ends. */
 export function temporaryFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-disk-'));
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-disk-')));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   return folder;
 }

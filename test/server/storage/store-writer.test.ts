@@ -7,7 +7,18 @@ import { readLog } from '../../../server/storage/log/read-log.ts';
 import { segmentName } from '../../../server/storage/log/segment-format.ts';
 import { CrashDisk, type DiskStep, engineFiles } from './crash-disk.ts';
 import { VirtualFolder } from './log/virtual-folder.ts';
-import { entries, entry, hard, meta, openStore, stateUpTo } from './member-kit.ts';
+import {
+  applied,
+  CLUSTER,
+  entries,
+  entry,
+  hard,
+  MEMBER,
+  meta,
+  openStore,
+  putRevision,
+  stateUpTo,
+} from './member-kit.ts';
 
 /** The disks use only microtasks, so the background tasks have ended or are blocked afterwards. */
 const settle = () => new Promise(setImmediate);
@@ -216,12 +227,33 @@ describe('a failure', () => {
     await expect(store.save({ entries: entries(9, 9, 1) })).rejects.toMatchObject({ code: 'NO_SPACE' });
   });
 
+  test('of a `reclaim` after `close` does not call onFailure', async () => {
+    const { store, failures } = await start();
+    await store.close();
+    await expect(store.reclaim()).rejects.toMatchObject({ code: 'CLOSED' });
+    expect(failures).toEqual([]);
+  });
+
   test('of the last flush does not keep `close` from releasing the store', async () => {
     const { disk, store } = await start();
     disk.failNext('flush', new EngineError('IO', 'the disk failed'));
     await store.close();
     await expect(disk.newEngine().open()).resolves.toBeUndefined();
   });
+});
+
+test('a start completes a forced cluster if a crash came between the flush of its state and the write of its log', async () => {
+  const [disk, identityFile] = [new CrashDisk(), new MemoryIdentityFile()];
+  const store = await openStore(disk.mount(), { identityFile });
+  await store.load();
+  await store.save({ hardState: hard(1), entries: entries(1, 3, 1) });
+  const crashed = new Promise<CrashDisk>((resolve) => {
+    disk.onStep = (step) => (step === 'flushed' ? resolve(disk.crash({ onStep: () => undefined })) : undefined);
+  });
+  void store.startNewCluster({ clusterId: CLUSTER + 1n, writes: [putRevision(2)], applied: applied(4, 2, 2) });
+  const loaded = await (await openStore((await crashed).mount(), { identityFile, name: 'me' })).load();
+  expect(loaded).toMatchObject({ clusterId: CLUSTER + 1n, hardState: hard(2, 4, MEMBER), entries: [] });
+  expect(loaded.applied).toEqual(applied(4, 2, 2));
 });
 
 describe('a log whose active segment was deleted', () => {

@@ -21,10 +21,11 @@ import {
 import { fill } from '../../../harness/fill.ts';
 import type { RunningProcess } from '../../../harness/process.ts';
 import { needsLinux } from '../../../harness/requirements.ts';
+import { temporaryFolder } from '../disk-kit.ts';
 import { kill, launch, launchCommand, serve } from './member-process.ts';
 import { convert, filesOf } from './old-directory.ts';
 import { overwrite } from './old-files.ts';
-import { editIdentity, temporaryFolder, unpackSample } from './samples.ts';
+import { editIdentity, unpackSample } from './samples.ts';
 
 const MIB = 1024 * 1024;
 const BACKUP = releasedFile('e4738db3', 'backup.db.gz');
@@ -32,7 +33,7 @@ const BACKUP = releasedFile('e4738db3', 'backup.db.gz');
 const untilLogged = (member: RunningProcess, text: string) => expect.poll(() => member.logTail()).toContain(text);
 
 async function newSpec(): Promise<MemberSpec> {
-  const [spec] = await planMembers(1, await temporaryFolder());
+  const [spec] = await planMembers(1, temporaryFolder());
   return spec as MemberSpec;
 }
 
@@ -77,7 +78,7 @@ describe.runIf(requirePeer('quorate') && needsHistory() && needsLinux())('the co
   });
 
   test('leaves a member of 0.11.0 alone that waits for its peers after a restore, and holds no lock yet', async () => {
-    const [spec] = (await planMembers(3, await temporaryFolder())) as [MemberSpec];
+    const [spec] = (await planMembers(3, temporaryFolder())) as [MemberSpec];
     expect(await (await restore(oldMain, spec)).exited).toMatchObject({ code: 0 });
     await untilLogged(await launch(oldMain, spec), 'waiting to start the restored cluster');
     const before = await filesOf(spec.dataDir);
@@ -86,7 +87,7 @@ describe.runIf(requirePeer('quorate') && needsHistory() && needsLinux())('the co
   });
 
   test('continues a restore that 0.11.0 has run', async () => {
-    const specs = await planMembers(3, await temporaryFolder());
+    const specs = await planMembers(3, temporaryFolder());
     for (const spec of specs) expect(await (await restore(oldMain, spec)).exited).toMatchObject({ code: 0 });
     await Promise.all(specs.map((spec) => serve(quorateMain, spec)));
     const { keys } = JSON.parse(await readFile(releasedFile('e4738db3', 'one-classic.json'), 'utf8'));
@@ -145,9 +146,9 @@ describe.runIf(requirePeer('quorate') && needsHistory() && needsLinux())('the co
     }
   });
 
-  test('waits on a full disk, and succeeds with the space that it has asked for', async () => {
+  test('waits on a full disk, and succeeds with the space that its error message names', async () => {
     const spec = await unpackSample();
-    const volume = await temporaryFolder();
+    const volume = temporaryFolder();
     const mount = `mount -t tmpfs -o size=40m tmpfs ${volume} && cp -a ${spec.dataDir} ${volume}/data`;
     const setup = `${mount} && fallocate -l 31M ${volume}/a && fallocate -l 8M ${volume}/b && exec "$@"`;
     const command = [process.execPath, quorateMain, ...memberArguments({ ...spec, dataDir: `${volume}/data` })];

@@ -19,7 +19,7 @@ function varint(value: number): Buffer {
 
 const withLength = (bytes: Buffer): Buffer => Buffer.concat([varint(bytes.length), bytes]);
 
-export function checksumOf(bytes: Buffer): Buffer {
+function checksumOf(bytes: Buffer): Buffer {
   const checksum = Buffer.alloc(4);
   checksum.writeInt32LE(storedCrcOf(bytes, 0, bytes.length));
   return checksum;

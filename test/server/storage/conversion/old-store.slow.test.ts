@@ -8,9 +8,10 @@ import type { OldEngine } from '../../../../server/storage/data-dir/identity.ts'
 import { readFailure } from '../../../../server/storage/engine/files/corruption.ts';
 import { listFiles } from '../../../../server/storage/engine/files/engine-folder.ts';
 import { streamOf } from '../../../../testing/virtual/draws.ts';
+import { temporaryFolder } from '../disk-kit.ts';
 import { oldPairs } from './old-directory.ts';
 import { BLOCK_BYTES, fragment, type Operation, overwrite, syncMark, writeOldFiles } from './old-files.ts';
-import { temporaryFolder, unpackSample } from './samples.ts';
+import { unpackSample } from './samples.ts';
 
 const put = (key: string, bytes = 10): Operation => [Buffer.from(key), Buffer.alloc(bytes, key)];
 
@@ -114,7 +115,7 @@ describe('the files after a power failure', () => {
   const keys = async (): Promise<string[]> => (await oldPairs(directory)).map(([key]) => key.toString());
 
   beforeEach(async () => {
-    directory = await temporaryFolder();
+    directory = temporaryFolder();
     await writeOldFiles(pathOf(''), { tables: [[put('a')]], writes: [[put('b')], [put('c', 70_000)]] });
   });
 
@@ -170,14 +171,14 @@ test('the reader returns the newest value of each key in overlapping tables and 
     [...new Map(operations.map((one) => [one[0].toString(), one])).values()].sort(([a], [b]) => a.compare(b));
   const tables = Array.from({ length: 5 }, () => newestOf(draw(3_000)));
   const writes = Array.from({ length: 350 }, () => draw(100));
-  const directory = await temporaryFolder();
+  const directory = temporaryFolder();
   await writeOldFiles(join(directory, 'classic-level'), { tables, writes });
   const expected = newestOf([...tables, ...writes].flat()).filter(([, value]) => value !== undefined);
   expect((await oldPairs(directory)).map((pair) => pair.join())).toEqual(expected.map((pair) => pair.join()));
 });
 
 test('the reader yields to the event loop while it skips deleted keys', async () => {
-  const directory = await temporaryFolder();
+  const directory = temporaryFolder();
   const deletes = Array.from({ length: 20_000 }, (_, place): Operation => [Buffer.from(`key ${place}`)]);
   await writeOldFiles(join(directory, 'classic-level'), { tables: [], writes: [deletes, deletes] });
   const store = await OldStore.open(directory, 'classic-level');
@@ -192,7 +193,7 @@ test('the reader yields to the event loop while it skips deleted keys', async ()
 });
 
 test('the reader removes the zero byte that the RocksDB engine has added to values of only zeros', async () => {
-  const directory = await temporaryFolder();
+  const directory = temporaryFolder();
   const stored = [Buffer.of(0), Buffer.of(0, 0), Buffer.of(0, 1)];
   const writes = stored.map((value, place): Operation[] => [[Buffer.of(1, place), value]]);
   await writeOldFiles(join(directory, 'rocksdb'), { tables: [], writes });

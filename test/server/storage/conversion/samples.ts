@@ -1,21 +1,13 @@
 /** Temporary copies of the data directories of earlier releases. */
-import { mkdtemp, readFile, realpath, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { type Release, unpackMembers } from '../../../compatibility/released/released-data.ts';
 import type { MemberSpec } from '../../../harness/etcd.ts';
-
-/** Returns a folder that is deleted after the current test. */
-export async function temporaryFolder(): Promise<string> {
-  const folder = await realpath(await mkdtemp(join(tmpdir(), 'quorate-conversion-')));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  return folder;
-}
+import { temporaryFolder } from '../disk-kit.ts';
 
 /** Unpacks the member m1 of a sample. The default is a single member of 0.11.0. */
 export async function unpackSample(release: Release = 'e4738db3', archive = 'one-classic'): Promise<MemberSpec> {
-  const [spec] = await unpackMembers(archive, 1, await temporaryFolder(), release);
+  const [spec] = await unpackMembers(archive, 1, temporaryFolder(), release);
   return spec as MemberSpec;
 }
 

@@ -1,14 +1,14 @@
 /** Runs the log on real files, in a process that is killed while it appends. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, readlink, rm } from 'node:fs/promises';
+import { readdir, readFile, readlink } from 'node:fs/promises';
 import { constants } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
+import { DiskCalls } from '../../../../server/storage/disk-calls.ts';
 import { diskLogFolder } from '../../../../server/storage/log/disk-log-folder.ts';
 import { needsLinux } from '../../../harness/requirements.ts';
+import { temporaryFolder } from '../disk-kit.ts';
 import { contentOf, entryAt, lastIndexOf, openEmpty } from './log-model.ts';
 
 /** Appends entries and trims older ones until it is killed. It prints the index of each durable entry. */
@@ -25,14 +25,8 @@ const WRITER = `
     console.log(index);
   }`;
 
-async function temporaryFolder(): Promise<string> {
-  const path = await mkdtemp(join(tmpdir(), 'quorate-log-'));
-  onTestFinished(() => rm(path, { recursive: true }));
-  return path;
-}
-
 it('a log on disk keeps every acknowledged entry through kills, and deletes its trimmed segments', async () => {
-  const folder = diskLogFolder(await temporaryFolder());
+  const folder = diskLogFolder(temporaryFolder());
   await (await openEmpty(folder)).close();
   for (let kill = 1; kill <= 4; kill += 1) {
     const args = ['--input-type=module', '--eval', WRITER, folder.path];
@@ -52,8 +46,23 @@ it('a log on disk keeps every acknowledged entry through kills, and deletes its 
   }
 });
 
+it('a log on disk reports an append to the monitor of stalled disks, as a synced write', async () => {
+  let now = 0;
+  const syncedFlags: boolean[] = [];
+  const calls = new DiskCalls({ now: () => now }, (_, isSynced) => syncedFlags.push(isSynced));
+  const folder = diskLogFolder(temporaryFolder(), calls);
+  await folder.write('segment', Buffer.alloc(512));
+  const file = await folder.openSynced('segment');
+  const written = file.write(Buffer.from('record'), 0);
+  now = 70_000;
+  expect(calls.longestMs).toBe(70_000);
+  await written;
+  await file.close();
+  expect([calls.longestMs, syncedFlags]).toEqual([0, [true]]);
+});
+
 it.runIf(needsLinux())('a log on disk opens its segments with O_DSYNC, and closes all its files', async () => {
-  const path = await temporaryFolder();
+  const path = temporaryFolder();
   const openFiles = async () => {
     const found = (await readdir('/proc/self/fd')).map(async (descriptor) => {
       const target = await readlink(`/proc/self/fd/${descriptor}`).catch(() => '');
