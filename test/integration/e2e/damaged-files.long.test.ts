@@ -26,13 +26,13 @@ const ENDS: readonly [file: RegExp, deleted: End, emptied: End][] = [
   [/\/(CURRENT|OPTIONS-\d+)$/, 'rewritten', 'rewritten'],
   [/\/MANIFEST-\d+$/, 'reported', 'reported'],
   [/\.sst$/, 'reported', 'reported'],
-  [/\.seg$/, 'flushed', 'flushed'],
+  [/\.seg$/, 'log rewritten', 'log rewritten'],
   // Each append writes the whole sync mark.
-  [/\/synced$/, 'flushed', 'harmless'],
+  [/\/synced$/, 'log rewritten', 'harmless'],
   // All other files at once.
   [/^(?!identity\.json$|.*\/(CURRENT|synced|(OPTIONS|MANIFEST)-\d+|\d+\.(sst|seg))$)/, 'harmless', 'harmless'],
 ];
-type End = 'rewritten' | 'flushed' | 'reported' | 'harmless';
+type End = 'rewritten' | 'log rewritten' | 'reported' | 'harmless';
 const CASES = ENDS.flatMap(([file, deleted, emptied]) => [
   { file, how: 'deleted', end: deleted, damage: (path: string) => fs.rmSync(path) },
   { file, how: 'emptied', end: emptied, damage: (path: string) => fs.truncateSync(path) },
@@ -106,7 +106,8 @@ describe.runIf(requirePeer('quorate'))('a running member', () => {
     const all = ['1 in a table', '2 in the log', '3 after the damage'];
     if (end !== 'reported') {
       if (end === 'rewritten') await expect.poll(() => member.logTail()).toContain('is rewritten');
-      if (end === 'flushed') await expect.poll(() => member.logTail()).toMatch(/"level":"error".*The log is rewritten/);
+      if (end === 'log rewritten')
+        await expect.poll(() => member.logTail()).toMatch(/"level":"error".*The log is rewritten/);
       expect(await metrics()).toContain('\nquorate_restart_files_damaged 0\n');
       await stop();
       return expect(await keysAfterStart(directory)).toEqual(all);
@@ -194,7 +195,7 @@ describe.runIf(requirePeer('quorate'))('a running member', () => {
     'changes no file that it reaches only through a capability',
     async ({ expect }) => {
       const directory = copyOfTemplate();
-      // Only the engine's directory belongs to root.
+      // The member's user owns the data directory and identity.json, but root owns the state's folder.
       for (const parent of [root, join(directory, '..')]) fs.chmodSync(parent, 0o755);
       for (const name of ['', 'identity.json']) fs.chownSync(join(directory, name), 65534, 0);
       fs.chmodSync(join(directory, 'state-db'), 0o700);

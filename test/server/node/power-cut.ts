@@ -1,7 +1,7 @@
 /**
  * Runs a scripted workload on a cluster with a power failure at a chosen point: around a write of the log or a flush,
- * or before a batch of the state, keeping any prefix of the unflushed batches. The crashed members restart and the script continues. At the
- * end, every member must hold each acknowledged write exactly once and in order.
+ * or before a batch of the state, keeping any prefix of the unflushed batches. The crashed members restart and the
+ * script continues. At the end, every member must hold each acknowledged write exactly once and in order.
  */
 import { QuorateError } from '../../../server/lib/quorate-error.ts';
 import type { KvMember } from '../../../server/member/kv-member.ts';

@@ -130,8 +130,8 @@ describe('graceful shutdown of a member', () => {
 });
 
 const BREAKS: readonly (readonly [string, (member: RunningMember) => void])[] = [
-  ['write', ({ node }) => cluster.disk(node.id).failNext('write', new EngineError('IO', 'EIO'))],
-  ['sync', ({ node }) => cluster.disk(node.id).failNext('append', new EngineError('NO_SPACE', 'ENOSPC'))],
+  ['write of the state', ({ node }) => cluster.disk(node.id).failNext('write', new EngineError('IO', 'EIO'))],
+  ['append to the log', ({ node }) => cluster.disk(node.id).failNext('append', new EngineError('NO_SPACE', 'ENOSPC'))],
 ];
 
 describe('a member whose disk fails', () => {

@@ -32,11 +32,11 @@ interface Case {
 }
 
 const CASES: readonly Case[] = [
-  { name: 'keeps the catch-up entries before the durable applied index', log: {}, target: 1150 },
+  { name: 'keeps the catch-up entries before the written applied index', log: {}, target: 1150 },
   { name: 'waits until snapshotCount is exceeded', log: { writtenIndex: 1100 }, target: undefined },
   { name: 'starts when snapshotCount is exceeded by one', log: { writtenIndex: 1101 }, target: 1051 },
   { name: 'keeps a log that has only the catch-up entries', log: { startIndex: 1150 }, target: undefined },
-  { name: 'uses the durable applied index, not the last index', log: { lastIndex: 90_000 }, target: 1150 },
+  { name: 'uses the written applied index, not the last index', log: { lastIndex: 90_000 }, target: 1150 },
   { name: 'keeps what an active follower still needs', log: { peers: [peer(1210), peer(1042)] }, target: 1042 },
   {
     name: 'keeps the catch-up entries even if no follower needs them',
@@ -111,7 +111,7 @@ const CASES: readonly Case[] = [
     target: 1015,
   },
   {
-    name: 'keeps entries that are not durably applied, even above the byte limit',
+    name: 'keeps entries whose state is not written yet, even above the byte limit',
     log: { logBytes: USUAL_BUDGET.logBytesMax + 1, writtenIndex: 1000 },
     target: undefined,
   },
@@ -124,7 +124,7 @@ describe('Raft log trimming', () => {
     );
   }
 
-  it('never removes entries whose applied state is not yet durable', () => {
+  it('never removes entries whose applied state is not written yet', () => {
     for (let writtenIndex = 1000; writtenIndex < 1400; writtenIndex += 7) {
       for (const logBytes of [0, USUAL_BUDGET.logBytesMax + 1]) {
         for (const catchUp of [0, 50]) {

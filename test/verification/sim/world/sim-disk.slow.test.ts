@@ -123,7 +123,7 @@ describe('the log files of the simulated disk', () => {
     ['first', ['----', 'a---', 'ab--']],
     ['last', ['----', '-b--', 'ab--']],
     ['some', ['----', '-b--', 'a---', 'ab--']],
-  ])('keep these of the unsynced sectors in a power cut: %s', async (cut, expected) => {
+  ])('keep the unsynced sectors that a power cut of the kind %s selects', async (cut, expected) => {
     const results = await resultsOf(async (machine) => {
       machine.endAt('beforeSync');
       await machine.writeFile('ab');
