@@ -4,6 +4,7 @@
  */
 import { on } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import { startThread } from '../../common/platform/start-thread.ts';
 import type { BackupHead } from './worker.ts';
 import type { Logger } from '../lib/logger.ts';
 import { QuorateError } from '../lib/quorate-error.ts';
@@ -24,7 +25,7 @@ export async function openThreadedBackup(
   onCorruption: (corruption: Error) => void = () => undefined,
 ): Promise<BackupReader | undefined> {
   const file = new URL('./worker.ts', import.meta.url);
-  const worker = new Worker(file, { workerData: source, transferList: [source.port], execArgv: [] });
+  const worker = startThread(() => new Worker(file, { workerData: source, transferList: [source.port], execArgv: [] }));
   worker.unref();
   const messages = on(worker, 'message');
   const next = async <T>(): Promise<T> => {

@@ -2,6 +2,7 @@
 import { createHmac, randomBytes, scrypt, type ScryptOptions, timingSafeEqual } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
+import { startThread } from '../../common/platform/start-thread.ts';
 import { isBcrypt } from '../lib/bcrypt-hash.ts';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.ts';
 import type { Secrets } from '../member/auth/secrets.ts';
@@ -82,7 +83,8 @@ const BCRYPT_SCRIPT = `
 function matchesBcrypt(password: string, hash: string): Promise<boolean> {
   const library = createRequire(import.meta.url).resolve('bcryptjs');
   return new Promise((resolve, reject) => {
-    const worker = new Worker(BCRYPT_SCRIPT, { eval: true, execArgv: [], workerData: { library, password, hash } });
+    const workerData = { library, password, hash };
+    const worker = startThread(() => new Worker(BCRYPT_SCRIPT, { eval: true, execArgv: [], workerData }));
     worker.once('message', resolve);
     worker.once('error', reject);
   });

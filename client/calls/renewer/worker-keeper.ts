@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
+import { startThread } from '../../../common/platform/start-thread.ts';
 import type { LeaseId } from '../../core/ids.ts';
 import { LeaseDeadline, type LeaseState, momentOf } from '../../core/lease-deadline.ts';
 import type { MemberRotation } from '../../core/member-rotation.ts';
@@ -278,8 +279,8 @@ function newWorker(workerData: RenewerData): Worker {
   const here: string | undefined = import.meta.url;
   try {
     // A CommonJS bundle has only `__dirname`. Keep the `new URL(...)` expression below literal, as bundlers detect it.
-    if (here === undefined) return new Worker(join(__dirname, 'renewer.js'), options);
-    return new Worker(new URL('./renewer.ts', import.meta.url), options);
+    if (here === undefined) return startThread(() => new Worker(join(__dirname, 'renewer.js'), options));
+    return startThread(() => new Worker(new URL('./renewer.ts', import.meta.url), options));
   } catch (error) {
     throw notStarted(error);
   }

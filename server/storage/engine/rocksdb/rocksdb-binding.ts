@@ -5,6 +5,7 @@
 import { truncate } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
+import { startThread } from '../../../../common/platform/start-thread.ts';
 import { messageOf } from '../../../lib/quorate-error.ts';
 import { SerialQueue } from '../../../lib/serial-queue.ts';
 import type { DiskCalls } from '../../disk-calls.ts';
@@ -193,11 +194,12 @@ export class RocksdbBinding implements EngineBinding {
 
   /** Rejects with UNSUPPORTED if the worker or the binding cannot load. */
   async #startWorker(): Promise<void> {
-    const worker = new Worker(new URL('./worker.ts', import.meta.url), {
+    const options = {
       workerData: { priority: this.#options.priority } satisfies WorkerSettings,
       execArgv: [],
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
-    });
+    };
+    const worker = startThread(() => new Worker(new URL('./worker.ts', import.meta.url), options));
     const caller = new Caller(worker);
     this.#thread = { worker, caller };
     let hasLoaded = false;
