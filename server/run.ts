@@ -108,8 +108,8 @@ async function runMember(host: HostProcess, logger: Logger, config: ServerConfig
       timer.cancel();
       await server.moveClients?.();
       startTimeout();
+      // `done` gives the exit reason, because the member may have failed before the signal.
       await server.stop();
-      ended.resolve('stopped');
     };
     // Stop the member once it has started. If the start failed, its error has already been reported.
     started.then(stop, () => undefined).catch(fail);

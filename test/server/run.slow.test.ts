@@ -62,7 +62,7 @@ class FakeServer implements RunningServer {
 
   stop(): Promise<void> {
     this.stops += 1;
-    return this.stopped.promise;
+    return this.stopped.promise.then(() => this.ended.resolve('stopped'));
   }
 }
 
@@ -182,6 +182,15 @@ describe('signal handling of the server', () => {
     host.signal('SIGHUP');
     server.stopped.resolve();
     expect(await ended).toBe('stopped');
+  });
+
+  it('SIGTERM keeps the exit reason of a member that is already stopping after a failure', async () => {
+    const host = new FakeProcess();
+    const server = new FakeServer();
+    const ended = run(host, () => Promise.resolve(server));
+    server.stop = async () => void setImmediate(() => server.ended.resolve('storageWriteFailed'));
+    host.signal('SIGTERM');
+    expect(await ended).toBe('storageWriteFailed');
   });
 
   it('SIGTERM exits with the storage error if the shutdown fails to write', async () => {
