@@ -7,7 +7,7 @@ import { invalidResult } from './lineup.ts';
 import { BASELINE_TARGETS } from './lock.ts';
 
 export interface LatencySchedule extends Schedule {
-  /** Duration of the warm-up of each cluster. */
+  /** Duration of the warm-up of each client and its cluster. */
   readonly warmUpSeconds: number;
 }
 
@@ -42,13 +42,9 @@ export async function compareLockLatency(
   // One client process runs all loads of a contender: a delayed load has too few calls to warm up a new process.
   const clients = new Map<Contender, ClientLoad>();
   try {
-    for (const variants of clusters.map(variantsOf)) {
-      for (const contender of variants) {
-        const client = await ClientLoad.start(contender.target, ALL_CLIENTS);
-        clients.set(contender, client);
-        await warmUp(client, schedule.warmUpSeconds / variants.length);
-      }
-    }
+    for (const contender of clusters.flatMap(variantsOf))
+      clients.set(contender, await ClientLoad.start(contender.target, ALL_CLIENTS));
+    await warmUp([...clients.values()], schedule.warmUpSeconds);
     for await (const ms of roundTrips(network)) {
       const loads = SHAPES.map((shape) => loadOf(shape, ms, clients));
       await compare([...clients.keys()], loads, schedule);
@@ -73,11 +69,13 @@ export function variantsOf(cluster: Contender): readonly Contender[] {
   return [cluster, { ...cluster, name: 'tuned zookeeper', target: { ...cluster.target, usesTunedRecipe: true } }];
 }
 
-/** Alternates between the loads at least once per second, so that the compiled code covers all of them. */
-async function warmUp(client: ClientLoad, seconds: number): Promise<void> {
-  const cycles = Math.ceil(seconds / SHAPES.length);
-  for (let cycle = 0; cycle < cycles; cycle += 1) {
-    for (const { work } of SHAPES) await client.measure(seconds / cycles / SHAPES.length, work);
+/**
+ * Alternates between the loads, so that the compiled code covers all of them. The clients take turns too, because V8
+ * discards compiled code and shrinks the heap of a process that idles.
+ */
+async function warmUp(clients: readonly ClientLoad[], seconds: number): Promise<void> {
+  for (let second = 0; second < seconds; second += 1) {
+    for (const client of clients) for (const { work } of SHAPES) await client.measure(1 / SHAPES.length, work);
   }
 }
 

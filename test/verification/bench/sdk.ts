@@ -12,7 +12,7 @@ const TARGETS: Readonly<Record<string, Load['targets']>> = {
   'get, 512': { 'quorate / etcd': 8 },
   'put, 64': { 'quorate / etcd': 4 },
   'get, 64': { 'quorate / etcd': 4 },
-  'put, 1': { 'quorate / etcd': 1.25, 'quorate / zookeeper': 0.8 },
+  'put, 1': { 'quorate / etcd': 1.2, 'quorate / zookeeper': 0.9 },
   'get, 1': { 'quorate / etcd': 1.25 },
 };
 
