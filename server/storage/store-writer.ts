@@ -238,7 +238,10 @@ export class StoreWriter {
     return first.then(() => this.#appendInRecords({ ...batch, entries: entries.slice(count) }));
   }
 
-  /** A process that has taken the store over neither expects a later record, nor has read it. */
+  /**
+   * A second process can open the store if its lock files were deleted, and then renames the state's folder. The first check
+   * keeps this record out of that process's log. The second prevents the acknowledgment of a record that it has not read.
+   */
   #append(batch: LogBatch): Promise<void> {
     const { files } = this.#engine;
     files?.assertInPlace();

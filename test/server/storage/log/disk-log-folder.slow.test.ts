@@ -1,7 +1,7 @@
 /** Runs the log on real files, in a process that is killed while it appends. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, readFile, readlink } from 'node:fs/promises';
+import { copyFile, readdir, readFile, readlink, rename, rm, truncate } from 'node:fs/promises';
 import { constants } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { expect, it } from 'vitest';
@@ -59,6 +59,23 @@ it('a log on disk reports an append to the monitor of stalled disks, as a synced
   await written;
   await file.close();
   expect([calls.longestMs, syncedFlags]).toEqual([0, [true]]);
+});
+
+it.each([
+  ['deleted', (path) => rm(path)],
+  ['moved', (path) => rename(path, `${path}.1`)],
+  ['replaced by a copy', (path) => copyFile(path, `${path}.1`).then(() => rename(`${path}.1`, path))],
+  ['emptied', (path) => truncate(path, 0)],
+  ['extended', (path) => truncate(path, 513)],
+])('an open segment counts as lost once it was %s', async (_, change) => {
+  const folder = diskLogFolder(temporaryFolder());
+  await folder.write('segment', Buffer.alloc(512));
+  const file = await folder.openSynced('segment');
+  const wasLost = file.isLost?.();
+  await change(`${folder.path}/segment`);
+  await file.write(Buffer.from('record'), 0);
+  expect([wasLost, file.isLost?.()]).toEqual([false, true]);
+  await file.close();
 });
 
 it.runIf(needsLinux())('a log on disk opens its segments with O_DSYNC, and closes all its files', async () => {
