@@ -14,7 +14,7 @@ export interface Policy {
    * the callback has ended.
    */
   readonly blocks: 'nothing' | 'call' | 'work';
-  /** Whether a return records the work as done. A return after the callback has seen its stop is then an interruption. */
+  /** Whether a return records the work as done. An `earlyReturn` is then an interruption. */
   readonly isRecorded: boolean;
   /** The ends of the callback that abort its signals, so that nothing that it has started keeps working. */
   readonly abortsAfter: 'nothing' | 'failure' | 'anyEnd';
@@ -64,13 +64,13 @@ export type OwnershipEvent = 'stop' | 'loss' | 'removal';
 /**
  * - `stall`: `jobTimeout` or `progressTimeout` has passed. It is a `hang` if the callback has nothing left to give up.
  * - `stopTimeout`, `overrun`: the timer of a stop or a loss has fired.
- * - `earlyReturn`: the callback has returned after it has seen its stop, and has not committed a result.
+ * - `earlyReturn`: the callback has returned after a stop that may have ended it, and has not committed a result.
  */
 export type CallbackEvent =
   OwnershipEvent | ('progress' | 'stall' | 'hang' | 'stopTimeout' | 'overrun') | ('return' | 'earlyReturn' | 'throw');
 
 /**
- * - `beginStop`: observe whether the callback sees the stop, and start its `stopTimeout`.
+ * - `beginStop`: record whether the callback itself has begun the stop, and start its `stopTimeout`.
  * - `skipStopTimeout`: let a finite `stopTimeout` pass now, because the callback has nothing left to keep.
  * - `forfeit`, `forfeitStalled`: abort the signals, and give the ownership up.
  * - `reportHang`: register the locks and the call that the callback holds up as reasons for a restart.

@@ -1,4 +1,4 @@
-import { markSeen } from './seen-aborts.ts';
+import { markSeen } from './signal-use.ts';
 
 /**
  * The callbacks that share one listener on an AbortSignal. With a listener per call, Node.js would warn of a memory

@@ -40,7 +40,7 @@ import { startWhenHeld } from '../locks/run-under.ts';
 import { Term, valueFrom } from './term.ts';
 import { TermReport } from './term-report.ts';
 import { POLICIES } from '../../core/callback-fate.ts';
-import { peekAborted } from '../../lib/seen-aborts.ts';
+import { peekAborted } from '../../lib/signal-use.ts';
 import type { Owned } from '../supervision/owned.ts';
 import { OVERRUN_MS, type StartedEnd, supervise } from '../supervision/supervise.ts';
 import { ownedGrant } from '../locks/grant-ownership.ts';

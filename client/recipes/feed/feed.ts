@@ -290,6 +290,7 @@ class FeedConsumer {
       ...ownedGrant(worker.deps, grant),
       task: { isRecorded: true },
       handle: this.#signals,
+      hasUsedStop: () => this.#signals.hasUsedStop,
       progressHandle: grant,
       waitSignal: worker.signal,
       name: label,

@@ -11,6 +11,7 @@ export function ownedGrant(deps: SupervisorDeps, grant: Grant): Owned {
     describe: () => `the lock ${grant.label}`,
     identify: () => ({ kind: 'lock-stalled', name: grant.firstName, token: grant.token }),
     observe: (listener) => grant.observe(listener),
+    hasUsedStop: () => grant.hasUsedStop,
     canStall: () => grant.canForfeit,
     requestStop: (reason) => grant.requestStop(reason),
     forfeit: (detail) => grant.forfeit(detail),

@@ -107,7 +107,7 @@ export class Grant implements AsyncDisposable {
   /** The GRANT_LOST error with which the signals have aborted. */
   #loss: QuorateError | undefined;
   readonly #ended = new LazyAbortController();
-  readonly #stopping = new LazyAbortController();
+  readonly #stopping = new LazyAbortController('observed');
   #onOver: (() => void)[] | undefined;
   /** The supervisors of the callbacks that run under this lock. */
   #observers: readonly ((event: OwnershipEvent) => void)[] = [];
@@ -121,6 +121,8 @@ export class Grant implements AsyncDisposable {
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
+  /** The release that continues in the background after its call has given up. Resolves with whether it has succeeded. */
+  #abandoned: Promise<boolean> | undefined;
   /** Set if the release need not wait for the cluster's response. */
   #background: BackgroundReleases | undefined;
   /** Set while a transaction with `releaseOp` is pending. */
@@ -228,7 +230,7 @@ export class Grant implements AsyncDisposable {
   /**
    * Releases the lock, or caches it if the mutex has the `keepFor` option. Idempotent. Resolves with false if the lock
    * was already lost, or its lease ended before the cluster responded. There is no default timeout. If the call
-   * rejects, the client keeps retrying the release in the background while the lease lives.
+   * rejects, the client keeps retrying the release in the background while the lease lives, and a further call waits for that.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     return this.#startRelease('', usableOptions(this.#args.deps.logger, 'grant.release', options, CALL_OPTIONS));
@@ -304,6 +306,11 @@ export class Grant implements AsyncDisposable {
     this.#isStopRequested = true;
     this.#stopping.abort(() => reason);
     for (const observer of this.#observers) observer('stop');
+  }
+
+  /** @internal Implements `Owned.hasUsedStop`. */
+  get hasUsedStop(): boolean {
+    return this.#stopping.wasUsed;
   }
 
   /** @internal Aborts both signals, so that nothing of a failed run keeps working. The lock stays held. */
@@ -413,7 +420,8 @@ export class Grant implements AsyncDisposable {
    */
   async leave(timeout: number): Promise<QuorateError | undefined> {
     try {
-      await this.#startRelease('', { timeout });
+      // A release that the holder has given up continues in the background.
+      if (this.#abandoned === undefined) await this.#startRelease('', { timeout });
     } catch (error) {
       // The holder's own handover was refused.
       if (isQuorateError(error, 'GRANT_NOT_FOUND')) return this.leave(timeout);
@@ -522,11 +530,25 @@ export class Grant implements AsyncDisposable {
     if (this.#releasing === undefined && this.#txn === undefined) return (this.#releasing = this.#release(to, options));
     // The result of a pending transaction decides whether a release is needed.
     this.#releasing ??= this.#txn?.promise.then(() => this.#release(to, {}));
-    const releasing = this.#releasing as Promise<boolean>;
-    if (!this.#isPending && !this.#isHeld) return releasing;
+    const releasing = (this.#releasing as Promise<boolean>).catch((error: unknown) => this.#resumeRelease(error));
+    if (!this.#isPending && !this.#isHeld && this.#abandoned === undefined) return releasing;
     return withTimeout(this.#args.deps.clock, options, releasing).catch((error: unknown) => {
       throw asUnknown(error);
     });
+  }
+
+  /** Continues the wait for a release that an earlier call has given up with `error`, as after its own timeout. */
+  async #resumeRelease(error: unknown): Promise<boolean> {
+    if (isQuorateError(error, 'GRANT_NOT_FOUND')) throw error;
+    if (this.#abandoned === undefined || (await this.#abandoned)) return true;
+    const { deps, attempt, use } = this.#args;
+    try {
+      await release(deps, attempt, use);
+      return true;
+    } catch (cause) {
+      if (isQuorateError(cause, 'LEASE_LOST')) return false;
+      throw cause;
+    }
   }
 
   async #release(to: string, options: CallOptions): Promise<boolean> {
@@ -582,7 +604,7 @@ export class Grant implements AsyncDisposable {
     }
     if (this.#loss !== undefined) this.#abortSignals(this.#loss, isLost);
     if (cleanup === 'gone') use.end(true);
-    else if (cleanup === 'now') void releaseAbandoned(deps, attempt, use);
+    else if (cleanup === 'now') this.#abandoned = releaseAbandoned(deps, attempt, use);
     else if (cleanup === 'afterDelay') void this.#releaseAfterDelay();
   }
 

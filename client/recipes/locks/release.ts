@@ -71,6 +71,6 @@ export function releaseAbandoned(
   attempt: string,
   use: LeaseUse,
   flags?: ReleaseFlags,
-): Promise<void> {
+): Promise<boolean> {
   return cleanUp(deps, use, () => release(deps, attempt, use, {}, '', flags));
 }

@@ -12,7 +12,8 @@ import type { QueueStore } from './queue-store.ts';
 
 /**
  * One attempt to run a job. Its `signal` aborts when another consumer may get the job. To hand the job back
- * unfinished after a stop, call `job.stopSignal.throwIfAborted()`.
+ * unfinished after a stop, call `job.stopSignal.throwIfAborted()`. After any other use of `stopSignal`, a job that returns
+ * after a stop is handed back too, unless it has committed its `ackOp`.
  */
 export interface Job<Value> extends Assignment {
   /** The ID that `add` was given, or a random one. */

@@ -11,20 +11,22 @@ export interface CleanupDeps extends RetryDeps {
 }
 
 /**
- * Calls the idempotent `remove`, and ends `use`. Never rejects. A failure retires the lease, which is revoked when its
- * last user ends. Until then, `remove` is retried in the background.
+ * Calls the idempotent `remove`, ends `use`, and resolves with whether that call has succeeded. A failure retires the lease, which is
+ * revoked when its last user ends. Until then, `remove` is retried in the background.
  */
 export async function cleanUp(
   deps: CleanupDeps,
   use: { readonly lease: Lease; end(isClean: boolean): void },
   remove: () => Promise<unknown>,
-): Promise<void> {
+): Promise<boolean> {
   try {
     await remove();
     use.end(true);
+    return true;
   } catch {
     use.end(false);
     void retryCleanup(deps, use.lease, remove);
+    return false;
   }
 }
 

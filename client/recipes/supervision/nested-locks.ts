@@ -4,7 +4,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock } from '../../lib/clock.ts';
-import { peekAborted } from '../../lib/seen-aborts.ts';
+import { peekAborted } from '../../lib/signal-use.ts';
 import type { RegistryDeps, UnfinishedCallbacks } from './unfinished-callbacks.ts';
 
 interface NestedDeps extends RegistryDeps {

@@ -65,7 +65,11 @@ export interface Owned {
   readonly observe: (listener: (event: OwnershipEvent) => void) => () => void;
   /** Returns false if the callback has nothing left to give up, so that a time limit no longer applies. */
   readonly canStall: () => boolean;
-  /** Returns whether a callback that has returned `result` is done, even if it has seen its stop. */
+  /** Returns whether the application has used `handle.stopSignal`, without creating that signal. Default: false. */
+  readonly hasUsedStop?: () => boolean;
+  /** Returns whether the callback itself has begun its stop. Default: whether the stop is reported in its async context. */
+  readonly hasBegunStop?: () => boolean;
+  /** Returns whether a callback that has returned `result` is done, even if a stop may have ended it early. */
   readonly hasCommitted?: (result: unknown) => boolean;
   /** Returns whether a loss or a stop has preceded `error`. */
   readonly causeOf?: (error: unknown) => Cause | undefined;

@@ -14,7 +14,7 @@ import { retryAfterMsOf } from '../../core/retry-after.ts';
 import { type Cause, type ErrorFate, fateOf, retryAfterFateOf } from '../../core/work-fate.ts';
 import { type Logger, warnOnce } from '../../lib/logger.ts';
 import { onAbort } from '../../lib/on-abort.ts';
-import { markSeen, observeReads, peekAborted, wasSeen } from '../../lib/seen-aborts.ts';
+import { forgetUse, markSeen, markUsed, peekAborted, wasSeen, wasUsed } from '../../lib/signal-use.ts';
 import { type CallbackTracer, traceCallback } from './callback-trace.ts';
 import { Deadline } from './deadline.ts';
 import { carriedCauses } from './error-causes.ts';
@@ -72,11 +72,11 @@ export async function superviseWhenFree<Result>(
   let waitedMs = 0;
   if (name !== undefined && unfinished.hasEarlier(name)) {
     waitedMs = await unfinished.waitForEarlier(deps, name, waitSignalOf(owned));
-    if (waitSignalOf(owned).aborted) return { fate: 'unstarted' };
+    if (wasWaitAborted(owned)) return { fate: 'unstarted' };
   }
   while (lease.isInGrace) {
     await outlastGrace(lease, waitSignalOf(owned));
-    if (waitSignalOf(owned).aborted) return { fate: 'unstarted' };
+    if (wasWaitAborted(owned)) return { fate: 'unstarted' };
   }
   if (!owned.mayStart(waitedMs)) return { fate: 'unstarted' };
   return await supervise(owned, policy, limits, callback);
@@ -99,6 +99,13 @@ function waitSignalOf({ waitSignal, handle }: Owned): AbortSignal {
   return waitSignal ?? handle.stopSignal;
 }
 
+/** Call it after a wait that precedes the callback. Such a wait is not the application's use of its `stopSignal`. */
+function wasWaitAborted(owned: Owned): boolean {
+  const signal = waitSignalOf(owned);
+  forgetUse(signal);
+  return peekAborted(signal);
+}
+
 class Supervision<Result> {
   readonly #owned: Owned;
   readonly #policy: Policy;
@@ -119,6 +126,8 @@ class Supervision<Result> {
   #stall: Stall | undefined;
   #error: unknown;
   #isAbandoned = false;
+  #hasCalled = false;
+  #wasStoppedFromInside = false;
 
   constructor(owned: Owned, policy: Policy, limits: Limits) {
     this.#owned = owned;
@@ -155,30 +164,48 @@ class Supervision<Result> {
   /** Resolves with undefined only if the recipe has continued without the callback. */
   async #call(callback: () => Promise<Result> | Result): Promise<StartedEnd<Result> | undefined> {
     let result: Result;
+    this.#hasCalled = true;
     try {
       result = await callback();
     } catch (error) {
-      this.#passOnSeenStop();
+      this.#passOnUse();
       return this.#threw(error, 'throw');
     }
     const { handle, hasCommitted } = this.#owned;
-    const hasSeenStop = this.#passOnSeenStop();
-    const end = this.#on(hasSeenStop && hasCommitted?.(result) !== true ? 'earlyReturn' : 'return');
+    this.#passOnUse();
+    const end = this.#on(this.#mayHaveQuit && hasCommitted?.(result) !== true ? 'earlyReturn' : 'return');
     if (end === 'interrupted') return this.#threw(handle.stopSignal.reason);
     if (end === 'stalled') return this.#withoutResult(end);
     this.#tracer?.returned();
     return end && { fate: 'done', result };
   }
 
-  /** Returns whether the callback has seen its stop. If that also stops an enclosing callback, it counts for both. */
-  #passOnSeenStop(): boolean {
-    const { deps, handle, task } = this.#owned;
+  /**
+   * Whether a stop may have ended the callback early. A callback that has begun the stop itself must also have seen it, or a
+   * worker that runs one job and exits would repeat that job forever.
+   */
+  get #mayHaveQuit(): boolean {
     if (this.#phase !== 'stopping') return false;
-    if (!wasSeen(handle.stopSignal) && (task === undefined || !wasSeen(task))) return false;
+    const hasBegunStop = this.#owned.hasBegunStop?.() ?? this.#wasStoppedFromInside;
+    return this.#hasSeenStop || (!hasBegunStop && this.#hasUsedStop);
+  }
+
+  get #hasUsedStop(): boolean {
+    return this.#owned.hasUsedStop?.() === true || wasUsed(this.#owned.task);
+  }
+
+  get #hasSeenStop(): boolean {
+    return this.#phase === 'stopping' && (wasSeen(this.#owned.handle.stopSignal) || wasSeen(this.#owned.task));
+  }
+
+  /** Lets the use of this callback's `stopSignal` count for the callbacks that enclose it. */
+  #passOnUse(): void {
+    const { tasks } = this.#owned.deps;
+    if (this.#hasUsedStop) for (const enclosing of tasks.enclosing()) markUsed(enclosing);
+    if (!this.#hasSeenStop) return;
     const { signal } = this.#limits;
     if (signal !== undefined && peekAborted(signal)) markSeen(signal);
-    if (deps.tasks.stopSignal.aborted) for (const enclosing of deps.tasks.callers()) markSeen(enclosing);
-    return true;
+    if (tasks.stopSignal.aborted) for (const enclosing of tasks.callers()) markSeen(enclosing);
   }
 
   async #threw(error: unknown, event?: 'throw'): Promise<Thrown | undefined> {
@@ -238,7 +265,8 @@ class Supervision<Result> {
     const { stopTimeout = this.#policy.stopTimeout, overrunTimeout = OVERRUN_MS } = this.#limits;
     switch (effect) {
       case 'beginStop':
-        observeReads(owned.handle.stopSignal);
+        this.#wasStoppedFromInside =
+          this.#hasCalled && owned.deps.tasks.enclosing().some((task) => task === owned.task);
         return this.#startTimer('stopTimeout', stopTimeout);
       case 'skipStopTimeout':
         if (stopTimeout < Infinity) this.#on('stopTimeout');

@@ -20,7 +20,7 @@ export class Assignment {
   readonly #lease: Lease;
   readonly #deps: Worker['deps'];
   readonly #ending = new LazyAbortController();
-  readonly #stopping = new LazyAbortController();
+  readonly #stopping = new LazyAbortController('observed');
   /** Unlike `#ending`, it does not abort while the assignment is held. */
   readonly #ended = new LazyAbortController();
   readonly #forgetHolding: (() => void) | undefined;
@@ -88,6 +88,11 @@ export class Assignment {
   /** @internal */
   get isEnded(): boolean {
     return this.#end !== undefined;
+  }
+
+  /** @internal Implements `Owned.hasUsedStop`. */
+  get hasUsedStop(): boolean {
+    return this.#stopping.wasUsed;
   }
 
   /** @internal Implements `Owned.observe` for one callback at a time. Applications listen to the signals. */

@@ -66,7 +66,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
     describe: ({ name, short, count, client, error }) => ({
       headline: `a run of ${short} was interrupted`,
       what: `since its last success, the schedule ${name} has had ${pluralize(count, 'interrupted run')} that no instance has repeated, most recently${client && ` on ${client}`}: ${error || 'the run was lost'}`,
-      effect: 'the work may be incomplete until a run succeeds',
+      effect:
+        'the work may be incomplete until a run succeeds. A run that has used its stopSignal may also have finished',
       advice: `${suggest('cron trigger', [name])} starts a run now. To repeat interrupted runs automatically, set the schedule's retries`,
     }),
   },

@@ -6,7 +6,7 @@ import { closeAfterWork, registerCloser } from './closers.ts';
 import { APPROVAL_KEY } from './inputs.ts';
 import { runLoop } from './loops.ts';
 import { type Behavior, RECORDED, uses } from './plan.ts';
-import { quitsNow, seesStop } from './quits.ts';
+import { mayHaveQuit, quitsNow, seesStop } from './quits.ts';
 import { checkProgress, checkStall, hangsForGood, reportProgress } from './stalls.ts';
 import { runNested, takeStep } from './steps.ts';
 import { type Call, callsFor, OwnError, type Work, type World } from './world.ts';
@@ -57,7 +57,7 @@ async function record(world: World, call: Call, behavior: Behavior): Promise<num
     // The result of a `once` function and the commit of an acknowledgement show that the work is complete.
     const isProven =
       service.recipe === 'once' ? !hasQuit : !hasQuit && behavior.end === 'commit' && call.commit !== undefined;
-    call.isInterrupted = uses(service, RECORDED) && call.hasSeenStop === true && !isProven;
+    call.isInterrupted = uses(service, RECORDED) && mayHaveQuit(call) && !isProven;
     call.isSuccess = call.isFinished === true && !lost.aborted && !call.isInterrupted;
     return hasQuit ? undefined : service.calls.indexOf(call);
   } catch (error) {

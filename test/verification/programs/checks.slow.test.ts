@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { type Client, QuorateError, workSet } from '../../../client/index.ts';
+import { forgetUse } from '../../../client/lib/signal-use.ts';
 import { testCluster, type TestProcess } from '../../../testing/index.ts';
 import { compare } from './baseline.ts';
 import { drawPlan } from './draw.ts';
@@ -110,6 +111,7 @@ function replaces(name: 'signal' | 'stopSignal', create: (own: AbortSignal) => A
 function following(own: AbortSignal, reason?: unknown): AbortSignal {
   const controller = new AbortController();
   own.addEventListener('abort', () => controller.abort(reason));
+  forgetUse(own);
   return controller.signal;
 }
 const neverAborts = (signal: 'signal' | 'stopSignal'): Bug => replaces(signal, () => new AbortController().signal);

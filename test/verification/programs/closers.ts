@@ -9,9 +9,11 @@ const TIMEOUT_MS = 5_000;
 const HANDLER_DELAY_MS = 1_500;
 
 /** Registers a timer or handler that awaits `close`, and then tears the application down. */
-export function registerCloser(world: World, { app, signals }: Call, { close }: Behavior): void {
+export function registerCloser(world: World, call: Call, { close }: Behavior): void {
+  const { app, signals } = call;
   const shutDown = async (): Promise<void> => {
     if (!mayClose(world, app)) return;
+    call.hasBegunStop = true;
     await app.close(TIMEOUT_MS);
     app.isTornDown = true;
   };
@@ -26,8 +28,10 @@ export function registerCloser(world: World, { app, signals }: Call, { close }: 
   if (close === 'timer') app.process.clock.setTimer(AsyncResource.bind(handler), HANDLER_DELAY_MS);
 }
 
-export async function closeAfterWork(world: World, { app }: Call, { close, untraced }: Behavior): Promise<void> {
+export async function closeAfterWork(world: World, call: Call, { close, untraced }: Behavior): Promise<void> {
+  const { app } = call;
   if (!mayClose(world, app)) return;
+  call.hasBegunStop = close === 'awaited' || close === 'unawaited';
   if (close === 'awaited') await app.close(TIMEOUT_MS, !untraced);
   if (close === 'unawaited') {
     void app.close(TIMEOUT_MS);

@@ -6,8 +6,16 @@ import { type Call, isAborted } from './world.ts';
 /** Reads `stopSignal.aborted` as the callback's own code. */
 export function seesStop(call: Call): boolean {
   const isStopped = call.signals.stopSignal?.aborted === true;
+  call.hasUsedStop = true;
   call.hasSeenStop ||= isStopped;
   return isStopped;
+}
+
+/** Returns whether the client must assume that a stop has ended the callback early. The batches of a feed share their signal. */
+export function mayHaveQuit({ service, signals, lost, hasSeenStop, hasBegunStop }: Call): boolean {
+  if (hasSeenStop === true) return true;
+  if (hasBegunStop === true || lost.aborted || !isAborted(signals.stopSignal)) return false;
+  return service.calls.some((call) => call.signals.stopSignal === signals.stopSignal && call.hasUsedStop === true);
 }
 
 /** Returns whether the work has seen its stop in this step, and returns unfinished. */
@@ -15,6 +23,7 @@ export async function quitsNow(call: Call, quits: NonNullable<Behavior['quits']>
   if (quits === 'poll') return seesStop(call);
   const { stopSignal: signal } = call.signals;
   if (signal === undefined) return false;
+  call.hasUsedStop = true;
   const hasEnded = await endsBySignal(call, quits, signal).catch((error: unknown) => {
     if (isAborted(signal) && [error, Object(error).cause].includes(signal.reason)) return true;
     throw error;

@@ -1,5 +1,6 @@
 /** The state of one run: its processes, and the record of what their callbacks did. */
 import { AsyncResource } from 'node:async_hooks';
+import { inspect } from 'node:util';
 import type { Client, Grant, Op } from '../../../client/index.ts';
 import type { TestCluster, TestProcess } from '../../../testing/index.ts';
 import type { Plan, Service } from './plan.ts';
@@ -89,7 +90,11 @@ export interface Call extends Work {
   isSuperseded?: boolean;
   /** The callback has read `stopSignal.aborted` as true, or that signal has ended one of its calls. */
   hasSeenStop?: boolean;
-  /** The callback has returned after it had seen its stop, and its work must not count as done. */
+  /** The callback has read `stopSignal.aborted`, or has passed that signal to a call. */
+  hasUsedStop?: boolean;
+  /** The callback, or a handler that it has registered, has closed the client. */
+  hasBegunStop?: boolean;
+  /** The callback has returned after a stop that may have ended it, and its work must not count as done. */
   isInterrupted?: boolean;
 }
 
@@ -196,7 +201,7 @@ export function isHeld({ owner }: Pick<Work, 'owner'>): boolean {
 
 /** Reads `aborted` so that the client cannot mistake a check for the callback. */
 export function isAborted(signal: AbortSignal | undefined): boolean {
-  return signal !== undefined && Reflect.get(AbortSignal.prototype, 'aborted', signal);
+  return signal !== undefined && inspect(signal).includes('aborted: true');
 }
 
 export function callsFor(service: ServiceRun, item: number): readonly Call[] {

@@ -47,31 +47,39 @@ const SEEING: Record<string, Body> = {
       { signal },
     ),
 };
-const FINISHING: Record<string, Body> = {
-  'it has ignored the stop': (_, _client, sleep) => sleep(3_000),
-  'it has printed the signal': (signal, _, sleep) => sleep(3_000).then(() => inspect(signal)),
+const USING: Record<string, Body> = {
   'it has read aborted only before the stop': async (signal, _, sleep) => signal.aborted || sleep(3_000),
   'its call with the signal has ended before the stop': (signal, client, sleep) =>
     client.kv.get('k', { signal }).then(() => sleep(3_000)),
+  'it has derived a signal': async (signal, _, sleep) => AbortSignal.any([signal]) && sleep(3_000),
   'the callback of its lock has ignored the signal': (signal, client, sleep) =>
     client.mutex('m').run(() => sleep(3_000), { signal }),
+  'a lock inside it has used its own signal before the stop': (_, client, sleep) =>
+    client.locks.request('m', (lock) => lock.stopSignal.aborted).then(() => sleep(3_000)),
+};
+const FINISHING: Record<string, Body> = {
+  'it has ignored the stop': (_, _client, sleep) => sleep(3_000),
+  'it has printed the signal': (signal, _, sleep) => sleep(3_000).then(() => inspect(signal) + JSON.stringify(signal)),
+  'its throwIfAborted has not thrown': async (signal, _, sleep) => (signal.throwIfAborted(), sleep(3_000)),
+  'the throwIfAborted of its lock has not thrown': (_, client, sleep) =>
+    client.mutex('m').run((lock) => (lock.stopSignal.throwIfAborted(), sleep(3_000))),
 };
 
 describe.each(['queue', 'feed', 'cron', 'once'] as const)('a stopped callback of %s', (kind) => {
-  async function isDoneAfter(body: Body, stop: 'close' | 'signal'): Promise<boolean> {
+  async function isDoneAfter(body: Body, stop: 'close' | 'signal', isOwnStop = false): Promise<boolean> {
     const { cluster, client, other, sleep } = await startWithClients();
     await other.mutex('busy').acquire();
     const stopping = new AbortController();
     const started = new AbortController();
+    const beginStop = (): void => (stop === 'close' ? void client.close() : stopping.abort());
     const callback = async ({ stopSignal }: Owner): Promise<void> => {
       started.abort();
-      await body(stopSignal, client, sleep);
+      await Promise.all([body(stopSignal, client, sleep), isOwnStop && sleep(500).then(beginStop)]);
     };
     ROWS[kind].run(client, callback, { signal: stopping.signal }).catch(noop);
     await cluster.advanceUntil(aborted(started.signal));
     await cluster.advance(500);
-    if (stop === 'close') void client.close();
-    else stopping.abort();
+    if (!isOwnStop) beginStop();
     await cluster.advance(6_000);
     return cluster.advanceUntil(IS_DONE[kind](other));
   }
@@ -92,13 +100,44 @@ describe.each(['queue', 'feed', 'cron', 'once'] as const)('a stopped callback of
   });
 
   describe.each(['close', 'signal'] as const)('by %s', (stop) => {
-    it.each(Object.entries(SEEING))('is interrupted if it returns after %s', async (_, body) => {
+    it.each(Object.entries({ ...SEEING, ...USING }))('is interrupted if it returns after %s', async (_, body) => {
       expect(await isDoneAfter(body, stop)).toBe(false);
+    });
+
+    it.each(Object.entries(SEEING))('that it has begun itself is interrupted if %s', async (_, body) => {
+      expect(await isDoneAfter(body, stop, true)).toBe(false);
+    });
+
+    // The row of `cron` closes its schedule outside the run.
+    const ownUses = kind === 'cron' && stop === 'signal' ? [] : Object.entries(USING);
+    it.each(ownUses)('that it has begun itself is done although %s', async (_, body) => {
+      expect(await isDoneAfter(body, stop, true)).toBe(true);
     });
 
     it.each(Object.entries(FINISHING))('is done if it returns after %s', async (_, body) => {
       expect(await isDoneAfter(body, stop)).toBe(true);
     });
+  });
+});
+
+describe('a worker that runs one task with its stopSignal, and exits,', () => {
+  it('finishes a run that closes its own schedule', async () => {
+    const { cluster, client, other, sleep } = await startWithClients();
+    const schedule = await client.cron('x', { every: 1_000 }, async ({ stopSignal: signal }) => {
+      await client.kv.get('k', { signal });
+      await schedule.close();
+      await sleep(100);
+    });
+    await cluster.advance(5_000);
+    expect(await IS_DONE.cron(other)).toBe(true);
+  });
+
+  it('does not finish a job that returns the promise of its listener', async () => {
+    const { cluster, client, other } = await startWithClients();
+    ROWS.queue.run(client, ({ stopSignal }: Owner) => aborted(stopSignal), {}).catch(noop);
+    await cluster.advance(1_000);
+    await cluster.advanceUntil(client.close());
+    expect(await IS_DONE.queue(other)).toBe(false);
   });
 });
 
