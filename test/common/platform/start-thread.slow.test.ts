@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 
-const url = (path) => JSON.stringify(new URL(`../../../${path}`, import.meta.url).href);
+const url = (path: string) => JSON.stringify(new URL(`../../../${path}`, import.meta.url).href);
 const RECORD_THREAD = `
   const { threadId } = process.getBuiltinModule('node:worker_threads');
   process.getBuiltinModule('node:fs').appendFileSync('threads', threadId === 0 ? 'main ' : 'worker ');`;
 
 /** Runs `program` with `NODE_OPTIONS`, and returns its output and the threads in which a preload ran. */
-async function run(program, NODE_OPTIONS) {
+async function run(program: string, NODE_OPTIONS: string) {
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-preload-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   for (const name of ['a.cjs', 'a b.mjs', '.pnp.cjs']) writeFileSync(join(cwd, name), RECORD_THREAD);

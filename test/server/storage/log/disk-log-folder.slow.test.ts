@@ -61,7 +61,7 @@ it('a log on disk reports an append to the monitor of stalled disks, as a synced
   expect([calls.longestMs, syncedFlags]).toEqual([0, [true]]);
 });
 
-it.each([
+it.each<[string, (path: string) => Promise<void>]>([
   ['deleted', (path) => rm(path)],
   ['moved', (path) => rename(path, `${path}.1`)],
   ['replaced by a copy', (path) => copyFile(path, `${path}.1`).then(() => rename(`${path}.1`, path))],
