@@ -79,7 +79,10 @@ export class WatchFeed {
 
   // Methods that the reader of the watch calls.
 
-  /** Requests an `events` notification without events, at the member's revision. The member may ignore the request. */
+  /**
+   * Requests an `events` notification without events, at the member's revision. No call may wait for it: the member ignores
+   * the request while any watch of the client starts at a future revision, and then only its periodic notification arrives.
+   */
   requestProgress(): void {
     this.#isProgressWanted = true;
     this.#hooks.onProgressWanted();
@@ -127,7 +130,10 @@ export class WatchFeed {
 
   /** Buffers the events that are not duplicates. An empty list is a progress notification up to `revision`. */
   take(all: readonly WatchEvent[], revision: Revision): void {
-    if (all.length === 0) return this.#position.advanceTo(revision);
+    if (all.length === 0) {
+      this.#position.advanceTo(revision);
+      return this.progressed(revision);
+    }
     const events = all.filter((event) => this.#position.isNew(getEventRevision(event)));
     const last = events.at(-1);
     if (last === undefined) return;
@@ -136,7 +142,7 @@ export class WatchFeed {
     this.#push({ kind: 'events', events, revision: getEventRevision(last) });
   }
 
-  /** Takes the response to a progress request: the member has sent all events up to `revision`. */
+  /** Takes a progress notification: the member has sent all events up to `revision`. */
   progressed(revision: Revision): void {
     if (!this.#isProgressWanted || this.#hooks.isChanging() || revision < this.deliveredRevision) return;
     this.#isProgressWanted = false;

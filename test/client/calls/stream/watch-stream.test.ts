@@ -168,6 +168,17 @@ describe('the watch stream', () => {
     expect(setup.requested).toBe('+1001');
   });
 
+  it('reports a periodic progress notification to a reader whose request the member has ignored', async () => {
+    const setup = new Setup(5);
+    setup.created(7);
+    setup.deliver({ header: { revision: 8n } });
+    setup.feed.requestProgress();
+    setup.deliver({ header: { revision: 9n } });
+    setup.events(10);
+    expect(await setup.next()).toBe('began 7');
+    expect(await setup.feed.next()).toEqual({ kind: 'events', events: [], revision: 9 });
+  });
+
   it('drops events before the start revision that a lagging member sends', async () => {
     const setup = new Setup(10);
     setup.created(3);
