@@ -344,10 +344,12 @@ export class Client implements AsyncDisposable {
     const { admission } = this.#deps;
     const refusal = admission.refusal(options);
     if (refusal !== undefined) return refusal;
-    const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
+    const storedKey = this.#nameOf('once', key);
+    const mutex = new Mutex(this.#grants, [storedKey], {}, 'once');
+    const history = { rpc: this.admin.rpc, storedKey };
     return runOnce(
       this.#recipeDeps,
-      { key: keyOf('once', key), mutex, admission, onceResults: this.#onceResults },
+      { key: keyOf('once', key), mutex, admission, onceResults: this.#onceResults, history },
       run,
       options,
     );

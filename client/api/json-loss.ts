@@ -3,6 +3,7 @@ import { types } from 'node:util';
 
 /** Limits the recursion of `isPlain`, which ends it for a cyclic value too. */
 const PLAIN_DEPTH_MAX = 32;
+const PLAIN_ADVICE = 'convert it, or pass the option value or codec';
 
 /** The message names the type and the path of the part. */
 export class JsonLoss extends Error {}
@@ -17,7 +18,14 @@ export function stringifyForSchema(value: unknown): string {
 
 /** Throws JsonLoss for any part that has another type after a round trip, such as a Date. */
 export function stringifyPlain(value: unknown): string {
-  return stringify(value, changedType, 'convert it, or pass the option value or codec');
+  return stringify(value, changedType, PLAIN_ADVICE);
+}
+
+/** Like `stringifyPlain`, but writes null for undefined in an array, which `Promise.all` returns for tasks without a value. */
+export function stringifyResult(value: unknown): string {
+  const lossOf: LossOf = (converted, holder, key) =>
+    holder[key] === undefined ? undefined : changedType(converted, holder, key);
+  return stringify(value, lossOf, PLAIN_ADVICE);
 }
 
 function stringify(value: unknown, lossOf: LossOf, advice: string): string {

@@ -154,6 +154,7 @@ const expected: Record<string, () => number[]> = {
   ],
   "History that a feed's cursor retains": () => [constant('member/maintenance/auto-compaction', 'HOLD_FACTOR')],
   "Restarts that a feed's sink requests": () => [constant('recipes/feed/feed', 'SINK_RESTARTS_MAX', 'client')],
+  'Invalid result that `once` keeps': () => [constant('recipes/data/once-record', 'KEPT_BYTES_MAX', 'client')],
 };
 
 it('the documentation of limits has one row for each limit, with the value that the code uses', () => {

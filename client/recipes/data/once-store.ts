@@ -1,11 +1,19 @@
 /** Stores the result of a `once` function whose lease an outage has ended after the function returned. */
-import { cmp, get, type Ownership, put } from '../../api/txn.ts';
-import type { Revision } from '../../core/ids.ts';
+import { Event_EventType } from '../../../proto/gen/etcd/mvcc.ts';
+import { KeyspaceDefinition } from '../../../proto/gen/quorate/v1/keyspace.ts';
+import type { AdminRpc } from '../../admin/rpc.ts';
+import { cmp, type Ownership, put } from '../../api/txn.ts';
 import { isQuorateError } from '../../core/quorate-error.ts';
 import type { Grant } from '../locks/grant.ts';
 import { checkedByCluster, recordFinished } from '../supervision/finished-work.ts';
 import type { RecipeDeps } from '../runtime/recipe-deps.ts';
-import { commitWithRetries, innerTimeoutMs, isTransient, withRetries } from '../runtime/retry.ts';
+import { innerTimeoutMs, isTransient, withRetries } from '../runtime/retry.ts';
+
+/** What a request for the history of the result's key needs. `storedKey` includes the client's namespace. */
+export interface KeyHistory {
+  readonly rpc: AdminRpc;
+  readonly storedKey: Buffer;
+}
 
 interface FinishedRun {
   readonly key: string;
@@ -16,9 +24,8 @@ interface FinishedRun {
   /** The ordinary transaction, which fails when the lease ends. */
   readonly storing: Promise<unknown>;
   readonly acquire: (timeout: number) => Promise<Grant>;
+  readonly history: KeyHistory;
 }
-
-const PROGRESS_MS = 100;
 
 /** Writes under the old lock if the cluster still has it, and otherwise under a new one, unless another run has followed. */
 export async function storeThroughOutage(deps: RecipeDeps, run: FinishedRun): Promise<void> {
@@ -51,22 +58,12 @@ export async function storeThroughOutage(deps: RecipeDeps, run: FinishedRun): Pr
 }
 
 /** Returns whether the uncompacted history has no result since the run's lease began, not even a deleted one. */
-async function isUnwritten(deps: RecipeDeps, { key, grant }: FinishedRun, signal: AbortSignal): Promise<boolean> {
-  const { revision } = await commitWithRetries(deps, { signal }, deps.txn().then(get(key)));
-  if (revision <= grant.heldOn.revision) return true;
-  const watch = deps.watch(key, { from: (grant.heldOn.revision + 1) as Revision, signal });
-  const poll = (): void => {
-    watch.requestProgress();
-    timer = deps.clock.setTimer(poll, PROGRESS_MS);
-  };
-  let timer = deps.clock.setTimer(poll, PROGRESS_MS);
-  try {
-    for await (const batch of watch) {
-      if (batch.kind === 'events' && batch.events.some(({ kind }) => kind === 'put')) return false;
-      if (batch.revision >= revision) return true;
-    }
-    return false;
-  } finally {
-    timer.cancel();
-  }
+async function isUnwritten(deps: RecipeDeps, { grant, history }: FinishedRun, signal: AbortSignal): Promise<boolean> {
+  // Two changes contain the newest put, because a key cannot be deleted twice in a row.
+  const request = { key: history.storedKey, limit: 2 };
+  const { response } = await withRetries(deps, { signal, retryIf: isTransient }, (attempt) =>
+    history.rpc.read(KeyspaceDefinition, 'history', request, attempt),
+  );
+  const newestPut = response.events.find(({ type }) => type === Event_EventType.PUT);
+  return Number(newestPut?.kv?.modRevision ?? 0) <= grant.heldOn.revision;
 }

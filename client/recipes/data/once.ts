@@ -4,15 +4,7 @@ import { ownCopy } from '../../../common/own-copy.ts';
 import type { ProgressOptions } from '../../api/progress.ts';
 import type { StandardSchema } from '../../api/standard-schema.ts';
 import { cmp, get, type Op, put, ttlOf } from '../../api/txn.ts';
-import {
-  anyValue,
-  checkSchema,
-  type Codec,
-  json,
-  orUndefined,
-  plainJson,
-  TypedValues,
-} from '../../api/typed-values.ts';
+import { checkSchema, type Codec } from '../../api/typed-values.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import { type TimeLeft, timeLeft, waitAtMost } from '../../calls/waiting.ts';
 import { checkMethod } from '../../core/argument-types.ts';
@@ -33,7 +25,7 @@ import type { Mutex } from '../locks/mutex.ts';
 import { type RunDeps, runUnder } from '../locks/run-under.ts';
 import { OnceRecord } from './once-record.ts';
 import type { OnceResults } from './once-results.ts';
-import { storeThroughOutage } from './once-store.ts';
+import { type KeyHistory, storeThroughOutage } from './once-store.ts';
 import { POLICIES } from '../../core/callback-fate.ts';
 import { ownedGrant } from '../locks/grant-ownership.ts';
 import type { Owned, SupervisorDeps } from '../supervision/owned.ts';
@@ -55,7 +47,8 @@ export interface OnceOptions<Result, Output = Result> extends CallOptions, Outag
 
 /**
  * The function of `client.once`. `run` is its lock, with the fencing `token`, `signal` and `stopSignal`. If the function
- * returns undefined after it has seen its stop, nothing is stored, and the call rejects with the reason of the stop.
+ * has used its `stopSignal` and returns undefined after a stop, nothing is stored, and the call rejects with the reason of
+ * the stop. An array of only undefined, as from `Promise.all`, counts as undefined.
  */
 export type OnceFunction<Result> = (run: Grant) => Result | Promise<Result>;
 
@@ -70,11 +63,15 @@ const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
   ...CALL_OPTIONS,
 };
 
+/** The most nested calls of `Promise.all` that `isVoid` recognizes. */
+const VOID_DEPTH_MAX = 4;
+
 interface OnceCall {
   readonly key: string;
   readonly mutex: Mutex;
   readonly admission: Admission;
   readonly onceResults: OnceResults;
+  readonly history: KeyHistory;
 }
 
 interface RunSteps<Result> {
@@ -86,6 +83,7 @@ interface RunSteps<Result> {
   readonly read: (limits: CallOptions) => Promise<KeyValue | null>;
   readonly acquire: (timeout: number) => Promise<Grant>;
   readonly record: OnceRecord<Result>;
+  readonly history: KeyHistory;
 }
 
 /** The state of a call, which it also needs after an error. */
@@ -97,21 +95,21 @@ interface Progress {
 
 export async function runOnce<Result>(
   deps: RecipeDeps & SupervisorDeps,
-  { key, mutex, admission, onceResults }: OnceCall,
+  { key, mutex, admission, onceResults, history }: OnceCall,
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
 ): Promise<Result> {
   checkOptions('client.once', options, ONCE_OPTIONS);
   if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
-  const { value: schema = anyValue<Result>(), lockTtl, signal, stopTimeout } = options;
-  const { codec = orUndefined(options.value === undefined ? plainJson : json) } = options;
-  checkSchema('value', schema);
-  for (const method of ['encode', 'decode']) checkMethod('codec must be { encode, decode }', codec, method);
+  const { value: schema, codec, lockTtl, signal, stopTimeout } = options;
+  if (schema !== undefined) checkSchema('value', schema);
+  if (codec !== undefined)
+    for (const method of ['encode', 'decode']) checkMethod('codec must be { encode, decode }', codec, method);
   const ttl = ttlOf(options);
   if (ttl !== undefined) checkTtl('ttl', ttl);
   if (lockTtl !== undefined) checkTtl('lockTtl', lockTtl);
   const outageGrace = outageGraceOf(options);
-  const record = new OnceRecord(key, new TypedValues(schema, codec));
+  const record = new OnceRecord(key, schema, codec);
   const left = timeLeft(deps.clock, options);
   const read = (limits: CallOptions): Promise<KeyValue | null> =>
     withRetries(deps, limits, (attempt) => deps.kv.get(key, attempt));
@@ -132,7 +130,7 @@ export async function runOnce<Result>(
     ...(outageGrace !== undefined && { outageGrace }),
   };
   const acquire = (timeout: number): Promise<Grant> => mutex.acquire({ ...lockOptions, timeout });
-  const steps = { key, work, ttl, progressTimeout: options.progressTimeout, run, read, acquire, record };
+  const steps = { key, work, ttl, progressTimeout: options.progressTimeout, run, read, acquire, record, history };
   const body = (grant: Grant): Promise<void> => runAndStore(deps, grant, steps, progress);
   try {
     const acquiring = {
@@ -167,7 +165,7 @@ export async function runOnce<Result>(
 async function runAndStore<Result>(
   deps: RecipeDeps & SupervisorDeps,
   grant: Grant,
-  { key, work, ttl, progressTimeout, run, read, acquire, record }: RunSteps<Result>,
+  { key, work, ttl, progressTimeout, run, read, acquire, record, history }: RunSteps<Result>,
   progress: Progress,
 ): Promise<void> {
   const { unfinished } = deps.tasks;
@@ -181,7 +179,7 @@ async function runAndStore<Result>(
     ...ownedGrant(deps, grant),
     name: work,
     task: enclosingTasks().at(-1),
-    hasCommitted: (value) => value !== undefined,
+    hasCommitted: (value) => !isVoid(value),
   };
   // The limit does not apply to the write of the result, which may have to outlast an outage.
   const ended = await supervise(owned, POLICIES.once, { progressTimeout }, () => run(grant));
@@ -194,7 +192,8 @@ async function runAndStore<Result>(
   const storing = commitWithRetries(deps, { retryIf: isTransient }, store);
   if (isOwner) {
     const end = unfinished.begin(work, grant.heldOn);
-    progress.recording = storeThroughOutage(deps, { key, grant, storing, result, ttl, acquire }).then(end, end);
+    const finished = { key, grant, storing, result, ttl, acquire, history };
+    progress.recording = storeThroughOutage(deps, finished).then(end, end);
   }
   try {
     const { ok, results } = await storing;
@@ -204,6 +203,12 @@ async function runAndStore<Result>(
     if (grant.wasRemoved) progress.stored = (await read({ timeout: deps.timeoutMs }).catch(() => null))?.value;
     throw error;
   }
+}
+
+/** Returns true for undefined, and for the result of `Promise.all` over tasks that return no value. */
+function isVoid(result: unknown): boolean {
+  const parts = [result].flat(VOID_DEPTH_MAX);
+  return parts.length > 0 && parts.every((part) => part === undefined);
 }
 
 /**

@@ -30,7 +30,6 @@ describe('client.once (runs a callback once per key across clients)', () => {
     ['Date', { at: new Date(0) }],
     ['Map', new Map()],
     ['NaN', [Number.NaN]],
-    ['undefined', [undefined]],
   ])('refuses a result that contains %s, which JSON alters', async (type, result) => {
     await expect(client.once('b', () => result)).rejects.toThrow(`does not preserve the ${type}`);
     await expect(other.once('b', () => result)).rejects.toMatchObject({ code: 'INVALID_VALUE', outcome: 'unknown' });

@@ -1,8 +1,8 @@
 /** Tests that each typed write either stores what a read returns, or is refused. */
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import type { Client, Codec } from '../../../../client/index.ts';
-import { errorOf, startWithClients } from '../../fixture.ts';
+import type { Client, Codec, Grant, OnceOptions } from '../../../../client/index.ts';
+import { aborted, errorOf, startWithClients } from '../../fixture.ts';
 
 type Write = (client: Client, value: z.ZodType, input: unknown) => Promise<unknown>;
 
@@ -25,7 +25,8 @@ const refusal = (text: string): object => ({ code: 'INVALID_VALUE', detail: expe
 
 describe.each(Object.entries(WRITES))('%s', (name, write) => {
   it.each<readonly [string, unknown, z.ZodType]>([
-    ...LOST.map(([text, input]) => [text, input, z.unknown()] as const),
+    // `once` keeps such a result, and returns it to a caller whose schema accepts it.
+    ...(name === 'once' ? [] : LOST).map(([text, input]) => [text, input, z.unknown()] as const),
     ['read back after encoding: at: ', { at: new Date(0) }, z.object({ at: z.date() })],
   ])('refuses a value, and reports "%s"', async (text, input, schema) => {
     const { cluster, client } = await startWithClients();
@@ -83,11 +84,92 @@ describe('once', () => {
     expect(await client.once('o', () => 1)).toBe(1);
   });
 
-  it('stores no refusal that its codec would read as a result', async () => {
+  const at = new Date(5);
+  const dated = z.object({ at: z.coerce.date() });
+  const dropped = { map: new Map([[1n, new Set([Number.NaN])]]), list: [undefined, -Infinity] };
+
+  it.each<[string, unknown, OnceOptions<unknown>, z.ZodType]>([
+    ['no schema', { at }, {}, dated],
+    ['no schema for contents that JSON drops', dropped, {}, z.unknown()],
+    ['a schema that cannot read it back', { at }, { value: z.object({ at: z.date() }) }, dated],
+    ['a schema that rejects it', { id: 'a\0b' }, { value: z.object({ id: z.number() }) }, z.object({ id: z.string() })],
+    ['a schema that rejects NaN but not null', Number.NaN, { value: z.number().nullable() }, z.nan()],
+    ['a schema that rejects undefined', undefined, { value: z.string() }, z.undefined()],
+    ['a codec that reads any bytes', 1, { value: z.string(), codec: text }, z.number()],
+  ])('keeps the result of a call with %s, for a caller with the right schema', async (_, result, options, value) => {
+    const { cluster, client, other } = await startWithClients();
+    const run = vi.fn<() => unknown>(() => result);
+    for (const wrong of [options, {}, { codec: text }, { value: z.never() }]) {
+      const error = await errorOf(cluster, client.once('o', run, wrong));
+      expect(error).toMatchObject({ ...refusal('The result is kept'), outcome: 'unknown' });
+      expect(String(error)).not.toContain('delete');
+    }
+    expect(await other.once('o', run, { ...options, value })).toEqual(result);
+    expect(run).toHaveBeenCalledOnce();
+  });
+
+  it('returns a BigInt or Map at once if the schema accepts it', async () => {
     const { client } = await startWithClients();
-    const calling = client.once('o', () => 1 as never, { value: z.string(), codec: text });
-    await expect(calling).rejects.toMatchObject({ code: 'INVALID_VALUE' });
-    expect(await client.kv.get('once/o')).toBeNull();
+    const result = new Map([['a', 1n]]);
+    expect(await client.once('o', () => result, { value: z.map(z.string(), z.bigint()) })).toEqual(result);
+  });
+
+  const cyclic: unknown[] = [];
+  cyclic.push(cyclic);
+
+  it.each<[string, (client: Client) => Promise<unknown>]>([
+    ['is cyclic', (client) => client.once('o', () => cyclic)],
+    ['exceeds the request limit', (client) => client.once('o', () => [at, 'x'.repeat(2_000_000)])],
+    ['0.11.0 has refused', (client) => client.kv.put('once/o', '\0quorate refused this result: a Date')],
+  ])('does not run again after a result that %s, and lets the user supply one', async (_, store) => {
+    const { cluster, client, other } = await startWithClients();
+    await errorOf(cluster, store(client));
+    const run = vi.fn<() => unknown>();
+    const error = await errorOf(cluster, other.once('o', run, { value: z.unknown() }));
+    expect(error).toMatchObject(refusal('The result was not kept: to supply one, write it to that key'));
+    await other.kv.put('once/o', '7');
+    expect([await other.once('o', run), run.mock.calls]).toEqual([7, []]);
+  });
+
+  it.each<[OnceOptions<unknown>, boolean]>([
+    [{}, false],
+    [{ value: z.string(), codec: text }, true],
+  ])('writes the prefix of 0.11.0 only if its codec would read the other one (%#)', async (options, isOld) => {
+    const { cluster, client } = await startWithClients();
+    await errorOf(
+      cluster,
+      client.once('o', () => at, options),
+    );
+    expect((await client.kv.get('once/o'))?.text().startsWith('\0quorate refused this result: ')).toBe(isOld);
+  });
+
+  it('stores the result of Promise.all over tasks without a value as plain JSON', async () => {
+    const { client, other } = await startWithClients();
+    const task = vi.fn<() => Promise<void>>(async () => undefined);
+    const run = (): Promise<unknown> => Promise.all([task(), Promise.all([task(), Promise.resolve(1)])]);
+    for (const caller of [client, other]) expect(await caller.once('o', run)).toEqual([null, [null, 1]]);
+    expect([task.mock.calls.length, (await client.kv.get('once/o'))?.text()]).toEqual([2, '[null,[null,1]]']);
+  });
+
+  it.each([
+    [[undefined, undefined], false],
+    [[[undefined], []], false],
+    [[undefined, 1], true],
+    [[], true],
+  ])('stores %j after a stop that the function has seen: %s', async (result, isStored) => {
+    const { cluster, client } = await startWithClients();
+    const stopping = new AbortController();
+    const started = Promise.withResolvers<void>();
+    const run = async ({ stopSignal }: Grant): Promise<unknown> => {
+      started.resolve();
+      await aborted(stopSignal);
+      return stopSignal.aborted && result;
+    };
+    const calling = client.once('o', run, { signal: stopping.signal });
+    await started.promise;
+    stopping.abort();
+    await errorOf(cluster, calling);
+    expect((await client.kv.get('once/o')) !== null).toBe(isStored);
   });
 
   it.each([

@@ -1,6 +1,6 @@
 /** Tests what an outage does to finished and running work with default options. */
 import { describe, expect, it } from 'vitest';
-import { type Client, type CronOptions, QuorateError } from '../../../../client/index.ts';
+import { type Client, type CronOptions, QuorateError, revision } from '../../../../client/index.ts';
 import type { TestCluster } from '../../../../testing/index.ts';
 import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.ts';
 
@@ -231,6 +231,30 @@ describe('the late result of once', () => {
       if (isCompacted) await other.kv.compact(revision);
     });
     expect(await isStored()).toBe(true);
+  });
+
+  it('is stored while another watch of the client starts at a future revision', async () => {
+    const { cluster, client, other, finish } = await begin((one, body) => one.once('work', body));
+    const watch = client.watch('idle', { from: revision(1_000), allowFuture: true });
+    void Array.fromAsync(watch);
+    const mend = outages.isolation(cluster);
+    finish.resolve();
+    await other.kv.put('a', '');
+    await cluster.advance(15_000);
+    mend();
+    await cluster.advance(20_000);
+    expect(await other.kv.get('once/work')).not.toBeNull();
+  });
+
+  it('follows an older result that was deleted after the lease began', async () => {
+    const { cluster, client, other } = await startWithClients();
+    await other.kv.put('once/work', '1');
+    await client.mutex('keeps the shared lease').acquire();
+    await other.kv.delete('once/work');
+    const calling = client.once('work', () => (cluster.isolate(client), 2));
+    await cluster.advance(15_000);
+    cluster.heal();
+    expect(await cluster.advanceUntil(calling)).toBe(2);
   });
 
   it.each([40_000, 100_000])('counts a ttl of %i ms from the return of the function', async (ttl) => {
