@@ -323,11 +323,16 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
 
   readonly #deps: TxnDeps;
   readonly #parts: Parts;
+  /** The empty builder from `client.txn()` that this builder extends. Undefined in the empty builder itself. */
+  readonly #root: Txn<Ops, Ops> | undefined;
+  /** In the empty builder: whether it was extended, and no extension has been committed since. */
+  #hasUnsentExtension = false;
 
   /** @internal */
-  constructor(deps: TxnDeps, parts: Parts = NO_PARTS) {
+  constructor(deps: TxnDeps, parts: Parts = NO_PARTS, root?: Txn<Ops, Ops>) {
     this.#deps = deps;
     this.#parts = parts;
+    this.#root = root;
   }
 
   /**
@@ -362,11 +367,12 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
 
   /**
    * Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes, and with
-   * INVALID_ARGUMENT if this builder comes straight from `client.txn()`.
+   * INVALID_ARGUMENT if this builder is empty because the result of `then` or another method was discarded.
    */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     checkOptions('txn.commit', options, CALL_OPTIONS);
-    if (this.#parts === NO_PARTS) throw invalidArgument(EMPTY_BUILDER);
+    if (this.#root !== undefined) this.#root.#hasUnsentExtension = false;
+    else if (this.#hasUnsentExtension) throw invalidArgument(EMPTY_BUILDER);
     const { required, conditions, success, failure } = this.#parts;
     for (const grant of required) assertNotLost(grant);
     const guards = required.length === 0 ? undefined : required.flatMap(guardsOf);
@@ -386,7 +392,8 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   }
 
   #with<NewThen extends Ops, NewElse extends Ops>(parts: Partial<Parts>): Txn<NewThen, NewElse> {
-    return new Txn<NewThen, NewElse>(this.#deps, { ...this.#parts, ...parts });
+    this.#hasUnsentExtension = true;
+    return new Txn<NewThen, NewElse>(this.#deps, { ...this.#parts, ...parts }, this.#root ?? this);
   }
 }
 

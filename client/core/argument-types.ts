@@ -27,7 +27,9 @@ export function isRecord(value: unknown): boolean {
 
 function describeType(value: unknown): string {
   if (value === null || value === undefined) return String(value);
-  if (Object.prototype.toString.call(value) === '[object Promise]') return 'a promise: await it first';
+  const tag = Object.prototype.toString.call(value);
+  if (tag === '[object Promise]') return 'a promise: await it first';
+  if (tag === '[object AbortController]') return "an AbortController: pass { signal } with the controller's signal";
   if (Array.isArray(value)) return 'an array';
   return typeof value === 'object' ? 'another object' : `a ${typeof value}`;
 }

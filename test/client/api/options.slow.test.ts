@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, cmp, connect, del, get, put } from '../../../client/index.ts';
+import { type Client, cmp, connect, del, get, type Op, put, type Txn } from '../../../client/index.ts';
 import { DISTINCT_WARNINGS_MAX, silentLogger } from '../../../client/lib/logger.ts';
 import { type RunningServer, startServer } from '../../../server/index.ts';
 
@@ -107,13 +107,38 @@ it('then and else append their operations', async () => {
   expect(!again.ok && again.results.map((entry) => entry?.text())).toEqual(['1', '2']);
 });
 
-it('a commit is refused on a builder without any call, but not with an empty list of operations', async () => {
-  const txn = client.txn();
-  void txn.then(put('k', 'v'));
-  await expectRefused('return a new builder', () => txn.commit());
-  await expectRefused('call commit()', () => txn.then(put('k', 'v')));
-  expect((await txn.then().commit()).ok).toBe(true);
+it('a transaction that a loop builds from an empty list commits, also from a reused builder', async () => {
+  const empty: Txn<readonly Op<unknown>[]> = client.txn();
+  for (const keys of [[], ['a', 'b'], []]) {
+    let txn = empty;
+    for (const key of keys) txn = txn.then(put(key, 'v'));
+    expect(await txn.commit()).toMatchObject({ ok: true, results: { length: keys.length } });
+  }
 });
+
+it.each<[string, (txn: Txn) => unknown]>([
+  ['then', (txn) => txn.then(put('k', 'v'))],
+  ['else', (txn) => txn.else(put('k', 'v'))],
+  ['if', (txn) => txn.if(cmp('k').absent()).then(put('k', 'v'))],
+])('an empty builder is refused if the result of its %s was discarded', async (_, extend) => {
+  const txn = client.txn();
+  extend(txn);
+  await expectRefused('return a new builder', () => txn.commit());
+  expect((await txn.then().commit()).ok).toBe(true);
+  extend(txn);
+  await expectRefused('return a new builder', () => txn.commit());
+});
+
+it('a builder that is awaited without commit is refused', async () => {
+  await expectRefused('call commit()', () => client.txn().then(put('k', 'v')));
+});
+
+it.each([new AbortController(), { signal: new AbortController() }])(
+  'the error for an AbortController in place of its signal says to pass { signal } (%#)',
+  async (options) => {
+    await expectRefused('not an AbortController: pass { signal }', () => client.kv.put('k', 'v', options as object));
+  },
+);
 
 it('lease.grant refuses a TTL below 1,000 ms, which stays valid for a key', async () => {
   await expectRefused('for 600 s, pass 600000', () => client.lease.grant({ ttl: 600 }));
