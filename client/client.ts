@@ -296,7 +296,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Runs `job` on a cron schedule. Each run happens on one of the processes that registered this name. Resolves without
-   * waiting for the cluster.
+   * waiting for the cluster, except to check whether a malformed rule is already stored.
    *
    * @throws INVALID_ARGUMENT for an invalid rule or option, or UNSUPPORTED on etcd.
    * @example

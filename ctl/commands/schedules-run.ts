@@ -37,7 +37,7 @@ export const run: Command = async (call) => {
     if (!stop.signal.aborted) throw error;
   });
   if (client === undefined) return signalCode(stop.signal.reason as NodeJS.Signals);
-  const schedule = await client.cron(name, timing, async (slot) => {
+  const starting = client.cron(name, timing, async (slot) => {
     const environment = {
       QUORATE_LOCK: name,
       QUORATE_TOKEN: `${slot.token}`,
@@ -51,8 +51,10 @@ export const run: Command = async (call) => {
     // Throwing records the run as failed in the schedule's history.
     if (code !== 0) throw new Error(`exit code ${code}`);
   });
+  // `client.cron` waits for the cluster if the rule is malformed, and a signal must end that wait.
+  const schedule = await Promise.race([starting, ended.then(() => undefined)]);
   await ended;
-  await schedule.close();
+  await schedule?.close();
   return 'done';
 };
 

@@ -1,5 +1,5 @@
 /** Bridges the differences between node-cron's rules and those of crontab and Kubernetes CronJobs. */
-import { invalidArgument } from '../../core/quorate-error.ts';
+import { invalidArgument, type QuorateError } from '../../core/quorate-error.ts';
 import type { ParseRule } from './rule-parser.ts';
 import { type Slots, slotsOf } from './slots.ts';
 
@@ -13,6 +13,14 @@ const FIELDS = [
   { unit: 'weekday', period: 'week', min: 0, max: 6 },
 ] as const;
 const STEPPED_ITEM = /^(?:[*?]|(\w+)(?:-\w+)?)\/(\d+)$/;
+const MONTH =
+  'january|february|march|april|june|july|august|september|october|november|december|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec';
+const WEEKDAY = 'sunday|monday|tuesday|wednesday|thursday|friday|saturday|sun|mon|tue|wed|thu|fri|sat';
+const VALUE = String.raw`(\d+|${MONTH}|${WEEKDAY})`;
+/** `*`, `?`, a value or a range, with an optional step. */
+const RANGE_ITEM = new RegExp(String.raw`^(?:[*?]|${VALUE}(?:-${VALUE})?)(?:/\d+)?$`, 'i');
+/** `L`, `L-3`, `LW`, `15W`, `5L` or `1#2`. */
+const DAY_ITEM = new RegExp(String.raw`^(?:L|L-\d+|LW|\d+W|${VALUE}(?:L|#\d))$`, 'i');
 
 /**
  * Returns the rule in node-cron's spelling, which is stored so that clients of every release can parse it. A rule that
@@ -71,6 +79,31 @@ export function checkSteps(rule: string): void {
     `rule ${JSON.stringify(rule)} has a step that is larger than its field: ${problems.join('; ')}. ` +
       "Put a longer interval into a larger field, as in '0 */2 * * *' for every 2 hours, or use the option every",
   );
+}
+
+/**
+ * Returns the error for a rule that node-cron accepts, but that is outside the documented grammar. node-cron replaces
+ * names and `*` as text, so it reads `2*` as `20-23` and `janfeb` as `12`. It also checks no range that wraps around.
+ * Callers accept such a rule if the schedule already has it, because a refusal would stop a running schedule.
+ */
+export function findGrammarError(rule: string | undefined): QuorateError | undefined {
+  if (rule === undefined || rule.trim().startsWith('@')) return undefined;
+  const fields = splitFields(rule);
+  for (const [index, { unit, min, max }] of FIELDS.slice(-fields.length).entries()) {
+    // Both 0 and 7 are Sunday.
+    const highest = unit === 'weekday' ? 7 : max;
+    const isOutOfRange = (value: string | undefined): boolean => Number(value) < min || Number(value) > highest;
+    const wrong = fields[index]?.split(',').find((item) => {
+      const range = RANGE_ITEM.exec(item);
+      return range === null ? !DAY_ITEM.test(item) : range.slice(1).some(isOutOfRange);
+    });
+    if (wrong === undefined) continue;
+    return invalidArgument(
+      `rule ${JSON.stringify(rule)}: ${wrong} is not valid in the ${unit} field, which takes *, a value from ${min} to ` +
+        `${highest} or a range, with an optional /step. Separate fields with spaces, and the items of a list with commas`,
+    );
+  }
+  return undefined;
 }
 
 function findRuleError(rule: string): string | undefined {

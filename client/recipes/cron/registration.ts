@@ -4,7 +4,7 @@ import { lastFrom, lastText } from '../../../common/recipes/schedule-records.ts'
 import { cmp, get, put } from '../../api/txn.ts';
 import { revision } from '../../core/ids.ts';
 import { isQuorateError } from '../../core/quorate-error.ts';
-import { commitWithRetries } from '../runtime/retry.ts';
+import { commitWithRetries, withRetries } from '../runtime/retry.ts';
 import type { CronDeps } from './cron-deps.ts';
 import { checkUnoccupied } from './ownership.ts';
 import { commonSlots, slotsInForce } from './rule-change.ts';
@@ -23,6 +23,12 @@ export interface Registration {
   /** Returns the current time. A new schedule does not catch up on runs that were due earlier. */
   readonly now: () => number;
   readonly parse: ParseRule;
+}
+
+/** Returns the stored rule of a schedule. Retries through outages, so that an outage cannot fail the start of an instance. */
+export async function readRule(deps: CronDeps, keys: ScheduleKeys): Promise<string | undefined> {
+  const entry = await withRetries(deps, {}, (attempt) => deps.kv.get(keys.spec, attempt));
+  return storedSpecFrom(entry?.text() ?? '')?.rule;
 }
 
 /** Stores the options, unless the stored ones are equal or have a higher `version`. Retries through outages. */

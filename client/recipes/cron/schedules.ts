@@ -23,7 +23,9 @@ import type { RangeResult } from '../../wire/kv-responses.ts';
 import { readScheduleState, newestRuns } from './schedule-state.ts';
 import { ClusterCron } from './cluster-cron.ts';
 import type { CronDeps } from './cron-deps.ts';
+import { findGrammarError } from './crontab.ts';
 import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.ts';
+import { readRule } from './registration.ts';
 import { loadParser } from './rule-parser.ts';
 import type { CronJob } from './run.ts';
 import { Schedule } from './schedule.ts';
@@ -201,6 +203,11 @@ export class Schedules {
     const local = localOptionsFrom(options);
     const parse = await loadParser();
     const spec = { ...newTiming({ rule, timezone, dayFields, every }, parse), ...policy };
+    const grammarError = findGrammarError(spec.rule);
+    if (grammarError !== undefined) {
+      if ((await readRule(this.#deps, ScheduleKeys.of(name))) !== spec.rule) throw grammarError;
+      this.#deps.logger.warn(`schedule ${JSON.stringify(name)} keeps the malformed ${grammarError.detail}`);
+    }
     if (options.replace === true) void this.#open.get(name)?.close({ timeout: Infinity });
     const args = { deps: this.#deps, name, spec, parse, job, local, executing: this.#executing };
     return this.#admit(name, (onClosed) => new Schedule({ ...args, onClosed }));

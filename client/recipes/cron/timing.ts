@@ -10,7 +10,7 @@ import { checkTimezone, checkUnambiguous } from './zone.ts';
 
 /** A schedule that follows a cron rule. */
 export interface RuleTiming {
-  /** The cron expression in `node-cron` syntax: `[second] minute hour day month weekday`. */
+  /** The cron expression in crontab syntax: `[second] minute hour day month weekday`. */
   readonly rule: string;
   /** The IANA time zone in which the rule is evaluated, such as `Europe/Berlin` or `UTC`. */
   readonly timezone: string;
@@ -58,7 +58,10 @@ export function timingIn({ rule, timezone, dayFields, every }: Fields): Timing {
   return { rule, timezone, dayFields: dayFields ?? 'both' };
 }
 
-/** Returns the timing to store for an application's options. It refuses rules that are due at other times than they seem. */
+/**
+ * Returns the timing to store for an application's options. It refuses rules that are due at other times than they seem.
+ * The caller must also apply `findGrammarError`, unless the schedule already has the rule.
+ */
 export function newTiming(options: Fields, parse: ParseRule): Timing {
   const given = timingIn(options);
   if (given.every !== undefined) return given;

@@ -5,6 +5,7 @@ import { cmp, get } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import type { TimeLeft } from '../../calls/waiting.ts';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import { findGrammarError } from '../cron/crontab.ts';
 import { commonSlots } from '../cron/rule-change.ts';
 import type { ParseRule } from '../cron/rule-parser.ts';
 import type { Slots } from '../cron/slots.ts';
@@ -42,10 +43,12 @@ export class QueueSchedules {
     const { deps, keys } = store;
     const range = scheduleRange(store, id);
     const all = { prefix: keys.schedules };
+    const grammarError = findGrammarError(wanted.timing.rule);
     for (;;) {
       const { entries, count } = await deps.kv.list(range, { ...left(), limit: 1 });
       const [kv] = entries;
       const old = kv && scheduleIn(store, kv);
+      if (grammarError !== undefined && old?.schedule.timing.rule !== wanted.timing.rule) throw grammarError;
       const schedule = { ...wanted, lastAt: old?.schedule.lastAt ?? 0 };
       if (old !== undefined && encodeSchedule(schedule).equals(old.kv.value)) return old.nextAt;
       if (kv === undefined) await this.#checkRoom(left());

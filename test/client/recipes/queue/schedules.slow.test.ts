@@ -56,9 +56,22 @@ describe('schedule', () => {
     expect(await queue.stats()).toMatchObject({ ready: 0, delayed: 0 });
   });
 
+  it('accepts a malformed rule only for the schedule that already has it', async () => {
+    const { queue, other, listed } = await start();
+    const malformed = { rule: '0 0 2* * *', timezone: 'UTC' };
+    const { next } = await queue.schedule('acme', { ...malformed, rule: '0 0 21-31 * *' }, 'a');
+    const { entries } = await other.kv.list({ prefix: KEYS.schedules });
+    for (const entry of entries) await other.kv.put(entry.key, entry.text().replace('21-31', '2*'));
+    expect(await queue.schedule('acme', malformed, 'a')).toEqual({ next });
+    expect(await queue.schedule('acme', malformed, 'b')).toEqual({ next });
+    await expect(queue.schedule('bolt', malformed, 'b')).rejects.toThrow('2* is not valid');
+    expect(await listed()).toMatchObject([{ id: 'acme', ...malformed, value: 'b' }]);
+  });
+
   it.each([
     [{ rule: '0 25 * * *', timezone: 'UTC' }, 'rule'],
     [{ rule: '*/90 * * * *', timezone: 'UTC' }, 'every'],
+    [{ rule: '0 0 2* * *', timezone: 'UTC' }, '2* is not valid'],
     [{ rule: '0 9 30 2 *', timezone: 'UTC' }, '0 9 30 2'],
     [{ rule: '0 9 * * *' }, 'timezone'],
     [{ rule: '0 9 * * *', timezone: 'BST' }, 'ambiguous'],
