@@ -11,7 +11,7 @@ This page lists every flag of the \`quorate\` command. [Configuration](../operat
 [\`quorate dev\`](dev.md) has its own page.
 
 - You can give each setting as a flag, as an environment variable, or as a key in the config file. Flags override
-  environment variables, which override the config file. An empty environment variable counts as unset.
+  environment variables, which override the config file. An empty environment variable counts as unset, except for the root password.
 - [etcd's \`ETCD_*\` variables](../operations/configuration.md#etcd-environment-variables) also work, with the lowest precedence.
 - The keys of the config file and the options of \`createConfig\` are the flag names without the leading dashes.
 - Lists are comma-separated. In the config file they can also be arrays.

@@ -39,6 +39,8 @@ export interface Given {
   readonly own: Settings;
   /** From ETCD_* variables and the file that ETCD_CONFIG_FILE names. */
   readonly etcd: Settings;
+  /** The variable or config key that gives `--initial-root-password-file` an empty value, if there is one. */
+  readonly emptyPasswordSource?: string | undefined;
 }
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -52,6 +54,12 @@ class Collection implements Settings {
   readonly problems: string[] = [];
   readonly refusals: string[] = [];
   readonly warnings: string[] = [];
+  emptyPasswordSource: string | undefined;
+
+  /** Records an empty variable or config key if it is the password file, whose absence leaves a cluster open. */
+  noteEmpty(name: string | undefined, source: string): void {
+    if (name === 'initial-root-password-file') this.emptyPasswordSource = source;
+  }
 
   /**
    * Records one option. `source` is its spelling for messages. `canonical`, the YAML reading of `value`, is used only
@@ -113,7 +121,9 @@ export function collectGiven(args: readonly string[], environment: Environment):
     refusals: [...flags.refusals, ...file.refusals],
     warnings: [...flags.warnings, ...file.warnings, ...variables.warnings],
   };
-  return { action, own, etcd: readEtcdEnvironment(environment, path) };
+  const etcd = readEtcdEnvironment(environment, path);
+  const emptyPasswordSource = variables.emptyPasswordSource ?? file.emptyPasswordSource ?? etcd.emptyPasswordSource;
+  return { action, own, etcd, emptyPasswordSource };
 }
 
 export function environmentName(option: string, prefix: 'QUORATE' | 'ETCD' = 'QUORATE'): string {
@@ -147,7 +157,7 @@ function collectFlags(args: readonly string[], into: Collection): { action: Give
 }
 
 /** Reads the QUORATE_* variables. An empty variable counts as unset, so that a deployment can blank it out. */
-function readEnvironment(environment: Environment): Settings {
+function readEnvironment(environment: Environment): Collection {
   const own = new Collection();
   const variables = Object.fromEntries(Object.entries(environment).map(([name, text = '']) => [name, unquote(text)]));
   const names = [...optionNames, ...removedOptions.keys()];
@@ -155,6 +165,7 @@ function readEnvironment(environment: Environment): Settings {
     const source = environmentName(name);
     const value = variables[source] ?? '';
     if (value !== '') own.take(name, value, source);
+    else if (environment[source] !== undefined) own.noteEmpty(name, source);
   }
   const known = [...names, 'config-file'].map((name) => environmentName(name));
   const unknown = checkOwnVariables(variables, known);
@@ -167,15 +178,16 @@ function readEnvironment(environment: Environment): Settings {
 const NOT_ETCD_SETTINGS = /^ETCD_(VER|VERSION|UNSUPPORTED_ARCH|LOCK_\w+)$/;
 
 /** Reads the ETCD_* variables, and then ETCD_CONFIG_FILE, which overrides them as in etcd. */
-function readEtcdEnvironment(environment: Environment, ownConfigFile: string): Settings {
+function readEtcdEnvironment(environment: Environment, ownConfigFile: string): Collection {
   const etcd = new Collection();
   const flagOf = new Map([...serverFlags.keys()].map((name) => [environmentName(name, 'ETCD'), name]));
   let path = '';
   for (const variable of Object.keys(environment).filter((name) => name.startsWith('ETCD_'))) {
     const name = flagOf.get(variable);
     const value = unquote(environment[variable] ?? '');
-    if (value === '' || PASSWORD_VARIABLES.includes(variable)) continue;
-    if (name === 'config-file') path = value;
+    if (environment[variable] === undefined || PASSWORD_VARIABLES.includes(variable)) continue;
+    if (value === '') etcd.noteEmpty(name, variable);
+    else if (name === 'config-file') path = value;
     else if (name !== undefined) etcd.take(name, value, variable);
     else if (misspells(variable, PASSWORD_VARIABLES, environment))
       etcd.problems.push(refusedVariable(variable, PASSWORD_VARIABLES));
@@ -199,9 +211,11 @@ function readFile(path: string, into: Collection): void {
         continue;
       }
       const { key, place, value, canonical } = entry;
+      const source = `${place}: ${key}`;
+      const unquoted = typeof value === 'string' ? unquote(value) : value.map(unquote);
+      if (unquoted === '') into.noteEmpty(key, source);
       // A key without a value is skipped. etcd's sample config file has many such keys.
-      if (value === '') continue;
-      into.take(key, typeof value === 'string' ? unquote(value) : value.map(unquote), `${place}: ${key}`, canonical);
+      if (value !== '') into.take(key, unquoted, source, canonical);
     }
   } catch (error) {
     into.problems.push(messageOf(error));

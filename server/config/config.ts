@@ -10,7 +10,7 @@ import type { TokenKind } from './auth-token.ts';
 import { type BitnamiPassword, bitnamiPassword } from './bitnami-password.ts';
 import { clusterIdOf, memberIdOf } from './cluster-ids.ts';
 import { isOptionName, optionNames, optionsSchema, type OptionName, type OptionValues } from './config-options.ts';
-import { collectGiven, type Environment, type GivenValue } from './config-sources.ts';
+import { collectGiven, type Environment, type Given, type GivenValue } from './config-sources.ts';
 import { type Purpose, withEtcdEnvironment } from './etcd-environment.ts';
 import type { Retention } from '../member/maintenance/auto-compaction.ts';
 import { isAnyPort, isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.ts';
@@ -204,7 +204,7 @@ export function loadConfig(
   if (given.action !== 'run') return { action: given.action };
   const { values, problems, refusals, warnings, isLogSetByEtcd } = withEtcdEnvironment(given, purpose);
   const config = configFrom(values, [...refusals, ...problems], purpose);
-  const password = purpose === 'serve' ? rootPasswordOf(config, environment) : { warnings: [] };
+  const password = purpose === 'serve' ? rootPasswordOf(config, environment, given) : { warnings: [] };
   const inputWarnings = [...warnings, ...dataDirWarnings(config)];
   const withPassword = { ...config, readInitialRootPassword: password.read };
   return {
@@ -222,9 +222,9 @@ export function loadConfig(
 }
 
 /** Only a new cluster needs Bitnami's password, so an unusable password stops only a member that may bootstrap. */
-function rootPasswordOf(config: ServerConfig, environment: Environment): BitnamiPassword {
+function rootPasswordOf(config: ServerConfig, environment: Environment, given: Given): BitnamiPassword {
   const { initialRootPasswordFile: file } = config;
-  const password = bitnamiPassword(environment, file);
+  const password = bitnamiPassword(environment, file, given.emptyPasswordSource);
   const { read, source, problem, warnings } = password;
   if (problem !== undefined) {
     if (mayBootstrap(config)) throw new ConfigError([problem]);

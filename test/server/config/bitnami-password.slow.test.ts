@@ -75,6 +75,8 @@ it('an existing cluster without authentication serves no client while ETCD_ROOT_
     expect(await start(environment, dataDir, 'cluster that is in use')).toContain('client requests are rejected');
     expect(await post('kv/range', { key: 'aw==' })).toContain('no leader');
   }
-  expect(await start({ ALLOW_NONE_AUTHENTICATION: 'no' }, dataDir)).toContain('Only a new cluster needs');
-  expect(await post('kv/range', { key: 'aw==' })).toContain('"kvs"');
+  for (const environment of [{ ALLOW_NONE_AUTHENTICATION: 'no' }, { ETCD_ROOT_PASSWORD: '' }]) {
+    expect(await start(environment, dataDir)).toContain('Only a new cluster needs');
+    expect(await post('kv/range', { key: 'aw==' })).toContain('"kvs"');
+  }
 }, 60_000);

@@ -32,13 +32,35 @@ it('readRootPassword strips the line ending from the password, and keeps spaces'
   expect(readRootPassword(fileWith('password', ' se cret \r\n'))).toBe(' se cret ');
 });
 
-it('an empty flag for the password file is refused, unlike an empty variable or config key', () => {
+it('an empty flag for the password file is refused', () => {
   const problem = 'initial-root-password-file is empty';
   expect(() => loadConfig(['--initial-root-password-file='], {})).toThrow(problem);
   expect(() => loadConfig(['--initial-root-password-file', '""'], {})).toThrow(problem);
   expect(() => createConfig({ 'initial-root-password-file': '' })).toThrow(problem);
-  const flags = ['--cert-file=', '--config-file', fileWith('empty-key.yml', 'initial-root-password-file:')];
-  expect(loadConfig(flags, { QUORATE_INITIAL_ROOT_PASSWORD_FILE: '' })).toMatchObject({ warnings: [] });
+});
+
+const emptyKey = fileWith('empty-key.yml', 'initial-root-password-file:');
+const quotedKey = fileWith('quoted-key.json', `{ "initial-root-password-file": "''" }`);
+
+it.each<[string, Record<string, string>]>([
+  ['empty-key.yml:1: initial-root-password-file', { QUORATE_CONFIG_FILE: emptyKey }],
+  ['empty-key.yml:1: initial-root-password-file', { ETCD_CONFIG_FILE: emptyKey }],
+  ['quoted-key.json:1: initial-root-password-file', { QUORATE_CONFIG_FILE: quotedKey }],
+  ['QUORATE_INITIAL_ROOT_PASSWORD_FILE', { QUORATE_INITIAL_ROOT_PASSWORD_FILE: '' }],
+  ['QUORATE_INITIAL_ROOT_PASSWORD_FILE', { QUORATE_INITIAL_ROOT_PASSWORD_FILE: '""' }],
+  ['ETCD_INITIAL_ROOT_PASSWORD_FILE', { ETCD_INITIAL_ROOT_PASSWORD_FILE: '' }],
+  ['ETCD_ROOT_PASSWORD', { ETCD_ROOT_PASSWORD: '', ALLOW_NONE_AUTHENTICATION: '' }],
+  ['ETCD_ROOT_PASSWORD_FILE', { ETCD_ROOT_PASSWORD_FILE: '' }],
+])('an empty %s prevents only the bootstrap of an open cluster (%#)', (source, environment) => {
+  const problem = `${source} is empty`;
+  expect(() => loadConfig([], environment)).toThrow(problem);
+  expect(loadConfig(['--initial-cluster-state=existing'], environment)).toMatchObject({
+    warnings: [expect.stringContaining(problem)],
+  });
+  expect(loadConfig([], environment, 'restore')).toMatchObject({ warnings: [] });
+  for (const remedy of [{ ALLOW_NONE_AUTHENTICATION: 'yes' }, { ETCD_ROOT_PASSWORD: 'secret' }])
+    expect(loadConfig([], { ...environment, ...remedy })).toMatchObject({ warnings: [] });
+  expect(loadConfig(['--initial-root-password-file', fileWith('valid', 'secret')], environment).action).toBe('run');
 });
 
 it.each([
