@@ -113,7 +113,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The memory of member {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit. At 100%, the cluster rejects puts.
-          description: "Delete keys and compact, or restart the members one at a time with a larger heap: `NODE_OPTIONS=--max-old-space-size=MEBIBYTES`."
+          description: >-
+            Delete keys and compact, or restart the members one at a time with a larger heap. With Quorate's image, raise the
+            container's memory limit. Otherwise, set `NODE_OPTIONS=--max-old-space-size=MEBIBYTES`.
       - alert: QuorateCertificateEnds
         # Keep the threshold below the lifetime that your certificates have left at renewal.
         # last_over_time is needed because an expired certificate can also make the scrape fail.

@@ -50,7 +50,7 @@ export class HeapEstimate {
     const limit = Math.floor(limitBytes / MIB);
     const line = `every member needs a heap of at least ${needed} MiB for this data, and more to grow`;
     if (needed <= limit) return [line];
-    const remedy = `start the members with NODE_OPTIONS=--max-old-space-size=${needed} or more, or give their containers twice that memory`;
+    const remedy = `start the members with NODE_OPTIONS=--max-old-space-size=${needed} or more. Quorate's image ignores that option: give its containers twice that memory`;
     return [line, `warning: the heap limit of this process is only ${limit} MiB: ${remedy}`];
   }
 

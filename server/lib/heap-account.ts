@@ -218,7 +218,7 @@ export class HeapAccount implements HeapLoad {
     if (usedBytes <= maxBytes || occupiedBytes() <= maxBytes) return;
     throw new HeapError(
       `the data does not fit into memory: ${usedBytes} bytes are in use before loading has finished, and the heap limit is ${this.limitBytes}. If a restart \
-does not help, raise the container's memory limit, or set NODE_OPTIONS=--max-old-space-size=${Math.ceil((this.limitBytes * 2) / 2 ** 20)}`,
+does not help, raise the container's memory limit, or outside Quorate's image set NODE_OPTIONS=--max-old-space-size=${Math.ceil((this.limitBytes * 2) / 2 ** 20)}`,
     );
   }
 }

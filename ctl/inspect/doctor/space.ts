@@ -107,7 +107,7 @@ function useText(resource: string, usedRatio: number, report: Report): string {
   }
   const memory = parseFinding('low-memory', ...report.warnings);
   if (memory === undefined) return full;
-  return `${full}, counting the reserves for deletes and requests: it holds ${formatSize(memory.heapBytes)}, and its heap limit (--max-old-space-size) is ${formatSize(memory.heapLimitBytes)}`;
+  return `${full}, counting the reserves for deletes and requests: it holds ${formatSize(memory.heapBytes)}, and its heap limit (--max-old-space-size, or half of the container in Quorate's image) is ${formatSize(memory.heapLimitBytes)}`;
 }
 
 /** Returns the effective and the configured retention, or undefined if no member reports them. */
