@@ -296,7 +296,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Runs `job` on a cron schedule. Each run happens on one of the processes that registered this name. Resolves without
-   * waiting for the cluster.
+   * waiting for the cluster, except to check whether a malformed rule is already stored.
    *
    * @throws INVALID_ARGUMENT for an invalid rule or option, or UNSUPPORTED on etcd.
    * @example
@@ -344,10 +344,12 @@ export class Client implements AsyncDisposable {
     const { admission } = this.#deps;
     const refusal = admission.refusal(options);
     if (refusal !== undefined) return refusal;
-    const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
+    const storedKey = this.#nameOf('once', key);
+    const mutex = new Mutex(this.#grants, [storedKey], {}, 'once');
+    const history = { rpc: this.admin.rpc, storedKey };
     return runOnce(
       this.#recipeDeps,
-      { key: keyOf('once', key), mutex, admission, onceResults: this.#onceResults },
+      { key: keyOf('once', key), mutex, admission, onceResults: this.#onceResults, history },
       run,
       options,
     );
