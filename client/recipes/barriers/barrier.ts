@@ -140,7 +140,7 @@ export class Barrier {
   }
 
   /** Deletes the participant's key, retrying through an outage, because others may keep the shared lease alive. */
-  #withdraw(own: string, use: LeaseUse): Promise<void> {
+  #withdraw(own: string, use: LeaseUse): Promise<unknown> {
     const retrying = { signal: use.lease.signal, retryIf: isUnavailableOrBusy };
     return cleanUp(this.#deps, use, () => commitWithRetries(this.#deps, retrying, this.#deps.txn().then(del(own))));
   }

@@ -346,7 +346,7 @@ async function attemptOnce(
 }
 
 /** Releases a failed attempt in the background. Returns a promise if the call must wait for that release. */
-function withdraw(deps: GrantDeps, attempt: Attempt, use: LockLeaseUse, error: unknown): Promise<void> | undefined {
+function withdraw(deps: GrantDeps, attempt: Attempt, use: LockLeaseUse, error: unknown): Promise<unknown> | undefined {
   const { id, spec, signal, deadlineAt } = attempt;
   if (!attempt.mayExist) {
     use.end(true);

@@ -110,18 +110,6 @@ async function connectTwo() {
   return { client, other };
 }
 
-it.each(['job', 'cron run'] as const)('a %s is done if its last statement lets the worker close', async (kind) => {
-  const { client, other } = await connectTwo();
-  const finished = Promise.withResolvers<void>();
-  const closed = finished.promise.then(() => client.close());
-  await KINDS[kind].start(client, async ({ stopSignal: signal }) => {
-    await client.kv.get('k', { signal });
-    finished.resolve();
-  });
-  await closed;
-  expect(await KINDS[kind].isDone(other)).toBe(true);
-});
-
 describe.each(Object.entries(KINDS))('a %s that returns after client.close', (_, { start, isDone }) => {
   async function isDoneAfter(use: Use) {
     const { client, other } = await connectTwo();

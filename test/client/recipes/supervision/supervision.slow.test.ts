@@ -121,6 +121,18 @@ describe.each(['queue', 'feed', 'cron', 'once'] as const)('a stopped callback of
 });
 
 describe('a worker that runs one task with its stopSignal, and exits,', () => {
+  it.each([{}, { jobTimeout: 9_000 }])('finishes a job whose last statement lets it close: %j', async (options) => {
+    const { cluster, client, other } = await startWithClients();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const job = async ({ stopSignal: signal }: Owner) => {
+      await client.kv.get('k', { signal });
+      resolve();
+    };
+    ROWS.queue.run(client, job, options).catch(noop);
+    await cluster.advanceUntil(promise.then(() => client.close()));
+    expect(await IS_DONE.queue(other)).toBe(true);
+  });
+
   it('finishes a run that closes its own schedule', async () => {
     const { cluster, client, other, sleep } = await startWithClients();
     const schedule = await client.cron('x', { every: 1_000 }, async ({ stopSignal: signal }) => {
