@@ -121,7 +121,7 @@ describe.each(['queue', 'feed', 'cron', 'once'] as const)('a stopped callback of
 });
 
 describe('a worker that runs one task with its stopSignal, and exits,', () => {
-  it.each([{}, { jobTimeout: 9_000 }])('finishes a job whose last statement lets it close: %j', async (options) => {
+  it.each<object>([{}, { jobTimeout: 9_000 }])('finishes a job whose last statement lets it close: %j', async (options) => {
     const { cluster, client, other } = await startWithClients();
     const { promise, resolve } = Promise.withResolvers<void>();
     const job = async ({ stopSignal: signal }: Owner) => {
