@@ -10,6 +10,7 @@ export type {
   PeerReport,
   Timings,
 } from './admin/diagnosis.ts';
+export type { BackupOptions } from './admin/backup-source.ts';
 export type { Alarm, Alarms, Backup, HistoryHash, Maintenance, MemberStatus } from './admin/maintenance.ts';
 export type { Member, Members } from './admin/members.ts';
 export type { AdminCallOptions, AdminRpc, RpcService, UnaryRpc } from './admin/rpc.ts';

@@ -33,7 +33,7 @@ export class Admin {
     this.users = new Users(this.rpc);
     this.roles = new Roles(this.rpc);
     this.alarms = new Alarms(this.rpc);
-    this.maintenance = new Maintenance(this.rpc);
+    this.maintenance = new Maintenance(this.rpc, deps);
     this.diagnosis = new Diagnosis(this.rpc);
   }
 

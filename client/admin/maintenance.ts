@@ -3,6 +3,7 @@ import type { CallOptions } from '../calls/caller.ts';
 import { checkInteger, invalid } from '../core/numbers.ts';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.ts';
 import type { Stream } from '../transport/transport.ts';
+import { type BackupOptions, type BackupSourceDeps, chooseBackupSource } from './backup-source.ts';
 import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.ts';
 import { maintenanceService } from './services.ts';
 import { parseId, plain, type ResponseHeader } from './values.ts';
@@ -45,19 +46,23 @@ export interface Alarm {
 export interface Backup extends AsyncIterable<Uint8Array> {
   /** The revision of the backup. It is 0 before the first chunk, and with etcd releases that do not report it. */
   readonly revision: number;
+  /** With `allowStale`, the reason why the backup may lack acknowledged writes. It is set before the first chunk. */
+  readonly warning?: string | undefined;
 }
 
 /** Indexed by etcd's `AlarmType`. */
 const ALARM_TYPES = [undefined, 'noSpace', 'corrupt'] as const;
 const ALARM_ACTIONS = { get: 0, deactivate: 2 } as const;
 
-/** Status, storage maintenance and backups of individual members. None of these calls needs a leader. */
+/** Status, storage maintenance and backups of individual members. Only `backup` needs a leader. */
 export class Maintenance {
   readonly #rpc: AdminRpc;
+  readonly #deps: BackupSourceDeps;
 
   /** @internal Use `admin.maintenance`. */
-  constructor(rpc: AdminRpc) {
+  constructor(rpc: AdminRpc, deps: BackupSourceDeps) {
     this.#rpc = rpc;
+    this.#deps = deps;
   }
 
   /** Returns the status of the member at `options.endpoint`, or of any member. */
@@ -82,27 +87,33 @@ export class Maintenance {
   }
 
   /**
-   * Streams a backup from one member. `timeout` limits finding that member, and `signal` cancels the transfer. An
-   * interrupted transfer throws and is not resumed. A backup contains every key and the password hashes.
+   * Streams a backup from a member that has every acknowledged write. `timeout` limits finding that member, and `signal`
+   * cancels the transfer. An interrupted transfer throws and is not resumed. A backup contains every key and the
+   * password hashes.
    *
+   * @throws NO_LEADER before the first chunk if no quorum confirms a member's state, unless `allowStale` is set.
    * @example
-   * await pipeline(admin.maintenance.backup(), createWriteStream('backup.db', { mode: 0o600 }));
+   * await pipeline(admin.maintenance.backup(), createWriteStream('backup.db.part', { mode: 0o600 }));
+   * await rename('backup.db.part', 'backup.db');
    */
-  backup(options: AdminCallOptions = {}): Backup {
+  backup(options: BackupOptions = {}): Backup {
     options ??= {};
-    checkOptions('admin.maintenance.backup', options, ADMIN_CALL_OPTIONS);
+    checkOptions('admin.maintenance.backup', options, { ...ADMIN_CALL_OPTIONS, allowStale: true });
     const rpc = this.#rpc;
+    const deps = this.#deps;
     const backup = {
       revision: 0,
+      warning: undefined as string | undefined,
       async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
         const service = await maintenanceService();
-        const { endpoint } = await rpc.read(service, 'status', {}, options);
+        const { endpoint, warning } = await chooseBackupSource(rpc, deps, options);
+        backup.warning = warning;
         const start = (stream: Stream): void => {
           // A SnapshotRequest has no fields.
           stream.send(new Uint8Array());
           stream.finish?.();
         };
-        for await (const { header, blob } of rpc.stream(service, 'snapshot', start, { ...options, endpoint })) {
+        for await (const { header, blob } of rpc.stream(service, 'snapshot', start, at(endpoint, options))) {
           if (header !== undefined) backup.revision = Number(header.revision);
           yield blob;
         }
@@ -141,7 +152,7 @@ export class Alarms {
   }
 }
 
-function at(endpoint: string, { signal, timeout }: CallOptions): AdminCallOptions {
+function at(endpoint: string, { signal, timeout }: CallOptions): AdminCallOptions & { readonly endpoint: string } {
   if (endpoint === undefined) throw invalid('endpoint must be one host:port or URL', endpoint);
   return { signal, timeout, endpoint };
 }

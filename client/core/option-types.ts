@@ -94,6 +94,7 @@ export const OPTION_TYPES = {
   ]),
   ...typed(BOOLEAN, [
     'allowFuture',
+    'allowStale',
     'callFailures',
     'connectInBackground',
     'countOnly',

@@ -2,8 +2,7 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { checkBackup, isStandardStream, saveBackup } from '../inspect/backup-file.ts';
-import { chooseBackupSource } from '../inspect/backup-source.ts';
-import { Failure } from '../core/failure.ts';
+import { Failure, toFailure } from '../core/failure.ts';
 import { oneLine } from '../../common/control-characters.ts';
 import { formatSize } from '../output/text.ts';
 import { doneView } from '../output/view.ts';
@@ -11,13 +10,11 @@ import type { Command } from './command.ts';
 
 export const save: Command = async ({ args, opts, output, cluster, host, signal }) => {
   const [path = ''] = args;
-  const { admin, target } = await cluster();
-  const { endpoint, warning } = await chooseBackupSource(admin, {
-    timeout: target.memberTimeoutMs,
-    allowsStale: opts.has('allow-stale'),
-  });
-  const backup = admin.maintenance.backup({ endpoint });
-  const facts = { ...(await saveBackup(backup, path, host, signal)), revision: backup.revision };
+  const { admin } = await cluster();
+  const backup = admin.maintenance.backup({ allowStale: opts.has('allow-stale') });
+  const saved = await saveBackup(backup, path, host, signal).catch(explainLostQuorum);
+  const { revision, warning } = backup;
+  const facts = { ...saved, revision };
   if (warning !== undefined) output.note(oneLine(warning));
   const text = `${path}: ${formatSize(facts.bytes)}, the state at revision ${facts.revision}`;
   if (!isStandardStream(path, 1))
@@ -25,6 +22,14 @@ export const save: Command = async ({ args, opts, output, cluster, host, signal 
   output.note(oneLine(text));
   return 'done';
 };
+
+function explainLostQuorum(error: unknown): never {
+  const { code, message } = toFailure(error);
+  if (code !== 'NO_LEADER') throw error;
+  throw new Failure('unavailable', `no backup was saved: ${message.replace(/^no leader: /, '')}`, {
+    hint: 'run `quoratectl doctor` to find the cause, or use --allow-stale with another file to save data that may lack writes',
+  });
+}
 
 export const check: Command = async ({ args, signal }) => {
   const [path = ''] = args;

@@ -1,5 +1,11 @@
 /** Fake gRPC members that return the status, diagnosis and membership data that a test configures. */
-import { type handleUnaryCall, Server, ServerCredentials, status as codes } from '@grpc/grpc-js';
+import {
+  type handleUnaryCall,
+  Server,
+  type ServerWritableStream,
+  ServerCredentials,
+  status as codes,
+} from '@grpc/grpc-js';
 import {
   ClusterService,
   type Member,
@@ -9,7 +15,12 @@ import {
   type MemberRemoveResponse,
 } from '../../proto/gen/etcd/cluster.ts';
 import { KVService, RangeResponse } from '../../proto/gen/etcd/kv.ts';
-import { HashKVResponse, MaintenanceService, StatusResponse } from '../../proto/gen/etcd/maintenance.ts';
+import {
+  HashKVResponse,
+  MaintenanceService,
+  SnapshotResponse,
+  StatusResponse,
+} from '../../proto/gen/etcd/maintenance.ts';
 import {
   CoordinationService,
   GrantDescribeResponse,
@@ -145,6 +156,10 @@ function serverOf(fake: FakeMember, fakes: readonly FakeMember[], members: Membe
   server.addService(MaintenanceService, {
     moveLeader: fake.id === leader ? answer(() => ({ header })) : unknown,
     hashKv: answer(() => HashKVResponse.fromPartial({ header })),
+    snapshot: (call: ServerWritableStream<unknown, SnapshotResponse>) => {
+      call.write(SnapshotResponse.fromPartial({ blob: Buffer.from(fake.name) }));
+      call.end();
+    },
     status: answer(() =>
       StatusResponse.fromPartial({
         header,

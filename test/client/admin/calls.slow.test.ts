@@ -22,6 +22,7 @@ interface Sent {
 type Reply = Uint8Array | CallStatus | 'hang';
 
 const EMPTY = new Uint8Array();
+const WITH_LEADER = StatusResponse.encode(StatusResponse.fromPartial({ leader: 1n })).finish();
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 const REFUSED: CallStatus = { name: 'UNAVAILABLE', text: 'connection refused', wasSent: false };
 const RESET: CallStatus = { name: 'UNAVAILABLE', text: 'connection reset', wasSent: true };
@@ -156,7 +157,8 @@ it('the admin client logs in at a reachable member, and again when its token has
     (call) => {
       if (call.member === 'a:1') return REFUSED;
       if (call.method === 'Authenticate') return token(valid);
-      if (call.method === 'Status') return EMPTY;
+      if (call.method === 'Status') return WITH_LEADER;
+      if (call.method === 'Range') return EMPTY;
       if (call.token !== valid) return rejection('INVALID_AUTH_TOKEN');
       return call.method === 'Snapshot' ? chunk : EMPTY;
     },
@@ -168,7 +170,7 @@ it('the admin client logs in at a reachable member, and again when its token has
   valid = 'third';
   expect(await download(admin)).toBe('data');
   expect(sent.map((call) => call.token ?? `login at ${call.member}`).join(', ')).toBe(
-    'login at a:1, login at b:1, first, first, login at b:1, second, second, second, login at b:1, third',
+    'login at a:1, login at b:1, first, first, login at b:1, second, second, second, second, login at b:1, third',
   );
 });
 
@@ -245,8 +247,19 @@ it.each(['CANCELED', 'CLOSED'])('an interrupted admin write rejects with %s and 
   expect(sent).toHaveLength(1);
 });
 
+it.each([
+  ['a denied read', rejection('PERMISSION_DENIED'), 'PERMISSION_DENIED'],
+  ['reads that time out', 'hang', 'NO_LEADER'],
+] as const)('a backup requests no snapshot after %s', async (_, read, code) => {
+  const { admin, sent } = scripted(({ method }) => ({ Status: WITH_LEADER, Range: read })[method] ?? EMPTY);
+  await expect(download(admin)).rejects.toMatchObject({ code });
+  expect(sent.map(({ method }) => method)).not.toContain('Snapshot');
+});
+
 it('the admin client rejects on a malformed response and on an interrupted backup', async () => {
-  const { admin } = scripted(({ method }) => ({ Snapshot: RESET, Status: EMPTY })[method] ?? Uint8Array.of(0x12, 0xff));
+  const { admin } = scripted(
+    ({ method }) => ({ Snapshot: RESET, Status: WITH_LEADER, Range: EMPTY })[method] ?? Uint8Array.of(0x12, 0xff),
+  );
   await expect(admin.users.list()).rejects.toMatchObject({ code: 'UNRECOGNIZED' });
   await expect(download(admin)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });

@@ -445,7 +445,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       status: [{}],
       defragment: [client.admin.endpoints[0], {}],
       hash: [client.admin.endpoints[0], unset('revision')],
-      backup: [ADMIN],
+      backup: [{ ...ADMIN, allowStale: undefined }],
     }),
   },
   Alarms: {

@@ -248,7 +248,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
     name: 'fail closed: quoratectl saves a stale backup by default',
     hazard: 'A backup without a quorum replaces a newer one.',
     replacements: [
-      { file: 'ctl/commands/backup.ts', find: "allowsStale: opts.has('allow-stale')", replace: 'allowsStale: true' },
+      { file: 'ctl/commands/backup.ts', find: "allowStale: opts.has('allow-stale')", replace: 'allowStale: true' },
     ],
     test: { file: 'test/ctl/inspect/backup-source.slow.test.ts', title: 'save without a quorum exits with 4' },
   },
