@@ -315,7 +315,8 @@ export class Client implements AsyncDisposable {
 
   /** Returns a generator of unique IDs, which it reserves in blocks. */
   ids(name: string, options: IdsOptions = {}): Ids {
-    return new Ids(this.#recipeDeps, this.#idBlocks, keyOf('ids', name), options);
+    const key = keyOf('ids', name);
+    return new Ids(this.#recipeDeps, this.#idBlocks, key, () => this.#inNamespace(key).toString(), options);
   }
 
   /** Returns a rate limiter that all clients share. Throws UNSUPPORTED on etcd. */

@@ -189,8 +189,9 @@ function checkCondition(condition: Condition): void {
     checkRange(condition.key);
     return checkInteger('count', condition.operand, 0, COUNT_COMPARE_MAX);
   }
-  const { key, target, operand } = condition;
-  checkKey(key);
+  checkKey(condition.key);
+  if (condition.target === 'recovery') return;
+  const { target, operand } = condition;
   if (target === 'value') checkBytes('value', operand);
   else if (target !== 'lease') checkInteger(target, operand, 0);
 }

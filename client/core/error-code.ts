@@ -37,6 +37,7 @@ const table = {
   ROLLED_BACK: permanent('The fenced database transaction was rolled back. Check `cause`, then run it again.'),
   UNSUPPORTED: permanent('The server lacks this feature, or a package is missing. Upgrade or install it.'),
   MIRROR_TOO_LARGE: permanent('The prefix has too many keys or bytes for a mirror. Raise `maxKeys` or `maxBytes`.'),
+  STALE_COUNTER: permanent('The counter of `client.ids` is older than a recovery. Raise it with `quoratectl add`.'),
   UNRECOGNIZED: ambiguous('The client cannot understand the response. Check the client and server versions.', false),
 
   // Invalid requests.

@@ -19,7 +19,14 @@ import { type QueueOp, readQueueResult, writeQueueRequest } from './queue-wire.t
 
 export type Relation = 'equal' | 'greater' | 'less' | 'notEqual';
 
-export type Condition = KeyCondition | CountCondition;
+export type Condition = KeyCondition | CountCondition | RecoveryCondition;
+
+/** Compares a key's mod revision with the revision of the cluster's last recovery, which is 0 if there was none. */
+interface RecoveryCondition {
+  readonly key: Bytes;
+  readonly is: Relation;
+  readonly target: 'recovery';
+}
 
 /** A transaction condition on the number of keys in a range. */
 interface CountCondition {
@@ -93,6 +100,7 @@ export function writeTxnRequest(
 ): void {
   for (const condition of conditions) {
     if (condition.target === 'count') writeCount(writer, namespace, condition);
+    else if (condition.target === 'recovery') writeRecovery(writer, namespace, condition);
     else writeCondition(writer, namespace, condition);
   }
   for (const op of success) writeOp(writer, 2, namespace, op);
@@ -130,6 +138,7 @@ export function writeGuardedTxn(
 const GRANT_TARGET = 1000;
 /** Both the enum value `CompareTarget.COUNT` and the field number of `Compare.count`. */
 const COUNT_TARGET = 1001;
+const RECOVERY_REVISION_FIELD = 1002;
 const RANGE_END_FIELD = 64;
 
 /** The values of the enum `CompareTarget`. The operand of a target is in field 4 plus that value. */
@@ -155,6 +164,15 @@ function writeCount(writer: ByteWriter, namespace: Namespace, { key: range, is, 
   writer.bytes(3, undefined, key);
   writer.bytes(RANGE_END_FIELD, undefined, rangeEnd);
   writer.number(COUNT_TARGET, operand);
+  writer.end(begun);
+}
+
+function writeRecovery(writer: ByteWriter, namespace: Namespace, { key, is }: RecoveryCondition): void {
+  const begun = writer.begin(1);
+  writer.number(1, relations[is]);
+  writer.number(2, targets.modRevision);
+  writer.bytes(3, namespace, key);
+  writer.number(RECOVERY_REVISION_FIELD, 1);
   writer.end(begun);
 }
 

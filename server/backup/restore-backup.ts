@@ -12,6 +12,7 @@ import { nodeSecrets } from '../secrets/node-secrets.ts';
 import { LeasedKeys } from '../state/lease/leased-keys.ts';
 import { LAST_RESERVED } from '../state/model/caller.ts';
 import type { MemberRecord } from '../state/model/result.ts';
+import { RAISE_ID_COUNTERS } from '../storage/counter-bump.ts';
 import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.ts';
 import { openDataDirectory } from '../storage/data-dir/data-directory.ts';
 import { diskStore } from '../storage/data-dir/disk-store.ts';
@@ -106,7 +107,7 @@ function restoredMembers(
 }
 
 function summarizeRestore(
-  { revision, found, warnings }: RestoredState,
+  { revision, recoveryRevision, found, warnings }: RestoredState,
   heap: HeapEstimate,
   wait: HolderWait,
   { name, dataDir, smallRevisions }: ServerConfig,
@@ -117,6 +118,7 @@ function summarizeRestore(
     `restored revision ${found.revision}: ${revisions} key revisions, ${leases} leases, ${users} users, ${locks} locks`,
     ...heap.describe(heapLimitBytes()),
     wait.describe(),
+    ...(recoveryRevision === revision ? [RAISE_ID_COUNTERS] : []),
     ...warnings,
     ...(smallRevisions === true && revision > SMALL_REVISION_MAX
       ? ['warning: --small-revisions has no effect: the revision already has more than 14 digits, and never goes back']

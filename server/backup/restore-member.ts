@@ -3,6 +3,7 @@
  * until everything is durable, so that no member starts from a partial restore.
  */
 import type { MemberRecord, StateWrite } from '../state/model/result.ts';
+import { recoveryMarkWrites } from '../state/recovery-mark.ts';
 import { appliedOp, stateOp } from '../storage/codec/record-ops.ts';
 import { type Engine, EngineError } from '../storage/engine/engine.ts';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.ts';
@@ -25,7 +26,7 @@ import { restoreGrant } from './restored-locks.ts';
 /** The lowest feature level of a restored cluster. It covers the members and users of any backup, also of etcd's. */
 const RESTORED_LEVEL_MIN = 4;
 
-export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex' | 'restoreGrant'> {
+export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex' | 'restoreGrant' | 'isImport'> {
   readonly backup: BoltReader;
   /** Returns the store of the data directory, unopened. */
   readonly newDisk: () => StoreDisk;
@@ -120,14 +121,15 @@ async function restoreInto(disk: StoreDisk, options: RestoreMemberOptions): Prom
   const { engine } = disk;
   const { backup, identity, members, onWrite } = options;
   const startIndex = SEEDED_LOG_START.index;
-  const restored = await restoreState(backup, { ...options, startIndex, restoreGrant }, (writes) => {
+  const { isImport } = options.pendingRestore;
+  const restored = await restoreState(backup, { ...options, startIndex, restoreGrant, isImport }, (writes) => {
     if (onWrite !== undefined) for (const write of writes) onWrite(write);
     return engine.write(writes.map((write) => stateOp(FIRST_GENERATION, write)));
   });
   const conf = { voters: [identity.memberId], learners: [] };
   const level = Math.max(restored.level, RESTORED_LEVEL_MIN);
   const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level };
-  const head = members.map(memberWrite);
+  const head = [...members.map(memberWrite), ...recoveryMarkWrites(restored.recoveryRevision)];
   const { compactedRevision } = restored;
   if (compactedRevision > 0) head.push({ kind: 'compacted', revision: compactedRevision });
   // These keys sort before the key history. A table file with both would overlap the other table files, and the engine

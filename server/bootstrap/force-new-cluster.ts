@@ -12,6 +12,7 @@ import { randomId } from '../rpc/admin/random-id.ts';
 import { levelOf } from '../state/command-level.ts';
 import type { ChangeMemberCommand, Command } from '../state/model/command.ts';
 import type { StateMachine } from '../state/state-machine.ts';
+import { RAISE_ID_COUNTERS } from '../storage/counter-bump.ts';
 import { forcedIdentity, type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.ts';
 import type { LoadedMember, MemberStore } from '../storage/member-store.ts';
 import { forcedState } from './forced-state.ts';
@@ -110,5 +111,6 @@ async function saveNewCluster(
   const alone = await store.startNewCluster({ clusterId, writes, applied });
   logger.warn('this member is now the only member of its cluster', { clusterId, removed: others });
   logger.warn(TOKENS, { revision });
+  logger.warn(RAISE_ID_COUNTERS);
   return alone;
 }

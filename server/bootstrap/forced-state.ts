@@ -4,6 +4,7 @@ import { applyEntry } from '../node/apply/replay.ts';
 import type { Entry } from '../raft/types.ts';
 import { isExpiring, isHeld, withLostExtensions } from '../state/model/grant-entry.ts';
 import type { StateWrite } from '../state/model/result.ts';
+import { recoveryMarkWrites } from '../state/recovery-mark.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { bumpedCounter, counterWrites, NUMBER_MAX } from '../storage/counter-bump.ts';
 import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.ts';
@@ -26,8 +27,9 @@ export function forcedState(machine: StateMachine, entries: readonly Entry[], no
   const bumped = (last: number): number => Math.max(last, Math.min(bumpedCounter(last, nowMs), NUMBER_MAX));
   const counters = counterWrites(machine.sessions, machine.grants.clock, bumped);
   const revision = raisedRevision(machine.revision, nowMs);
+  const mark = recoveryMarkWrites(revision);
   return {
-    writes: [...writes, ...restartedDurations(machine), ...counters, { kind: 'compacted', revision }],
+    writes: [...writes, ...restartedDurations(machine), ...counters, ...mark, { kind: 'compacted', revision }],
     revision,
   };
 }

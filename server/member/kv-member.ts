@@ -174,6 +174,10 @@ export class KvMember implements Member, WatchSource {
     return this.#watches.hub.load();
   }
 
+  get recoveryRevision(): number {
+    return this.#node.machine.recoveryRevision;
+  }
+
   get isLearner(): boolean {
     const { core, id } = this.#node;
     return isLearner(core.conf, id);

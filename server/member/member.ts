@@ -138,6 +138,8 @@ export interface Member {
   /** Compacts history. With `physical`, resolves only after the old revisions are deleted from this member's disk. */
   compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ readonly header: Header }>;
   readonly admin: Admin;
+  /** The revision of the last restore or forced recovery that may have lost writes, or 0. */
+  readonly recoveryRevision: number;
   /** Whether this member is a learner. A learner may lag far behind, so the servers reject most requests to it. */
   readonly isLearner: boolean;
   /** Whether this member is useful to clients now. It leaves `serving` about 0.6 election timeouts after a fault. */

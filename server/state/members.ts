@@ -3,8 +3,10 @@ import { assert } from '../../common/assert.ts';
 import { compareBigints } from '../lib/bytes.ts';
 import type { ChangeMemberCommand, PublishMemberCommand } from './model/command.ts';
 import type { MemberInfo, MemberRecord } from './model/result.ts';
+import { RECOVERY_MARK_ID } from './recovery-mark.ts';
 
 export class MemberTable {
+  readonly recoveryRevision: number;
   #sorted: readonly MemberInfo[];
   /** IDs of removed members. An ID must never return, and a removed member may still be running. */
   readonly #removed: Set<bigint>;
@@ -13,6 +15,8 @@ export class MemberTable {
     assert(new Set(records.map(({ id }) => id)).size === records.length, 'two members share an id');
     this.#removed = new Set(records.filter(({ isRemoved }) => isRemoved === true).map(({ id }) => id));
     this.#sorted = sorted(records.filter(({ id }) => !this.#removed.has(id)));
+    this.#removed.delete(RECOVERY_MARK_ID);
+    this.recoveryRevision = records.find(({ id }) => id === RECOVERY_MARK_ID)?.recoveryRevision ?? 0;
   }
 
   /** Returns the members sorted by ID. A change replaces the array and never mutates it. */

@@ -103,13 +103,17 @@ export class StateMachine {
 
   /** Returns a state machine with an empty store at revision 1. */
   static create({ members }: { readonly members: readonly MemberInfo[] }): StateMachine {
-    const sessions = new SessionTable();
-    const deps = { store: new Store(), sessions, auth: new AuthTable(), alarms: new AlarmTable() };
+    const deps = { store: new Store(), sessions: new SessionTable(), auth: new AuthTable(), alarms: new AlarmTable() };
     return new StateMachine({ ...deps, members, level: 0 });
   }
 
   get revision(): number {
     return this.#store.revision;
+  }
+
+  /** The revision of the last recovery that may have lost writes, or 0. It never changes within one cluster. */
+  get recoveryRevision(): number {
+    return this.#members.recoveryRevision;
   }
 
   /** -1 if the store was never compacted. */

@@ -44,3 +44,8 @@ export function counterWrites(
     },
   ];
 }
+
+/** The instruction after a recovery for the counters of `client.ids`, for which no automatic step is large enough. */
+export const RAISE_ID_COUNTERS =
+  'if applications use client.ids, raise each counter above every ID that was ever reserved: quoratectl add ids/NAME AMOUNT. ' +
+  'Until then, next() rejects for it. Also raise the counters that the recovered data lacks, or they start again at 1';

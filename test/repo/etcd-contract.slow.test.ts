@@ -84,6 +84,7 @@ const extensions = [
   'message etcdserverpb.FenceRequest 2 token int64',
   'enum etcdserverpb.Compare.CompareTarget 1001 COUNT',
   'message etcdserverpb.Compare 1001 count int64 in target_union',
+  'message etcdserverpb.Compare 1002 recovery_revision bool in target_union',
   'message etcdserverpb.RequestOp 1001 request_add etcdserverpb.AddRequest in request',
   'message etcdserverpb.RequestOp 1002 request_append etcdserverpb.AppendRequest in request',
   'message etcdserverpb.RequestOp 1003 request_enqueue etcdserverpb.EnqueueRequest in request',

@@ -422,6 +422,12 @@ export interface Compare {
     | //
     /** Quorate extension. Operand of COUNT, from 0 to 100,000. */
     { $case: "count"; value: bigint }
+    | //
+    /**
+     * Quorate extension. Operand of MOD: if true, the revision of the last restore or forced recovery that may have lost
+     * writes, or 0 if there was none. Keys from before that recovery have a lower mod revision.
+     */
+    { $case: "recoveryRevision"; value: boolean }
     | undefined;
   /** If set, the condition must hold for every key of the range. Fields 9 to 63 are reserved for more operands. */
   rangeEnd: Buffer;
@@ -2729,6 +2735,9 @@ export const Compare: MessageFns<Compare> = {
         }
         writer.uint32(8008).int64(message.targetUnion.value);
         break;
+      case "recoveryRevision":
+        writer.uint32(8016).bool(message.targetUnion.value);
+        break;
     }
     if (message.rangeEnd.length !== 0) {
       writer.uint32(514).bytes(message.rangeEnd);
@@ -2829,6 +2838,14 @@ export const Compare: MessageFns<Compare> = {
             message.targetUnion = { $case: "count", value: reader.int64() as bigint };
             continue;
           }
+          case 1002: {
+            if (tag !== 8016) {
+              break;
+            }
+
+            message.targetUnion = { $case: "recoveryRevision", value: reader.bool() };
+            continue;
+          }
           case 64: {
             if (tag !== 514) {
               break;
@@ -2897,6 +2914,12 @@ export const Compare: MessageFns<Compare> = {
       case "count": {
         if (object.targetUnion?.value !== undefined && object.targetUnion?.value !== null) {
           message.targetUnion = { $case: "count", value: BigInt(object.targetUnion.value) };
+        }
+        break;
+      }
+      case "recoveryRevision": {
+        if (object.targetUnion?.value !== undefined && object.targetUnion?.value !== null) {
+          message.targetUnion = { $case: "recoveryRevision", value: object.targetUnion.value };
         }
         break;
       }

@@ -12,6 +12,7 @@ import type { Event, KeyValue, LeaseInfo, PutRevision, StateWrite } from '../../
 import { isInMemory, type KeyHistory } from '../../state/mvcc/key-history.ts';
 import { afterAllOf, FIRST_REVISION } from '../../state/mvcc/revision.ts';
 import { tombstone } from '../../state/mvcc/revision-writer.ts';
+import { recoveryMarkWrites } from '../../state/recovery-mark.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 
 /** The number of keys, leases or locks that are collected and sorted without yielding to the event loop. */
@@ -23,15 +24,17 @@ export class StateImage {
   readonly #leases = new SortedRuns<LeaseInfo>(byUnsignedId);
   readonly #grants = new SortedRuns<GrantEntry>((a, b) => a.place - b.place);
   readonly #compacted: readonly StateWrite[];
+  readonly #recoveryMark: readonly StateWrite[];
   readonly #clocks: readonly StateWrite[];
   readonly #auth: readonly StateWrite[];
   /** The versions at `revision` that later writes have replaced. It is needed only until all keys are collected. */
   #replaced: LargeMap<ByteString, KeyValue> | undefined = new LargeMap();
 
   /** Call `collect` before the state machine applies another command, and pass all later events to `keepReplaced`. */
-  constructor({ revision, sessions, grants, auth }: StateMachine) {
+  constructor({ revision, recoveryRevision, sessions, grants, auth }: StateMachine) {
     this.revision = revision;
     this.#compacted = revision > FIRST_REVISION ? [{ kind: 'compacted', revision }] : [];
+    this.#recoveryMark = recoveryMarkWrites(recoveryRevision);
     this.#clocks = [
       { kind: 'sessionClock', clock: { timeMs: sessions.timeMs, lastId: sessions.lastId } },
       { kind: 'grantClock', clock: grants.clock },
@@ -74,6 +77,7 @@ export class StateImage {
   /** Yields the records in the order of the state's tables on disk. */
   *writes(): Generator<StateWrite> {
     for (const record of this.#compacted) yield record;
+    for (const record of this.#recoveryMark) yield record;
     yield* this.#versions;
     for (const lease of this.#leases) yield { kind: 'putLease', lease };
     for (const record of this.#clocks) yield record;

@@ -105,28 +105,29 @@ export function compactFrom(request: CompactionRequest): CompactCommand {
 
 /**
  * Converts a transaction. `opsMax` limits the length of its compare, success and failure lists. As in etcd, the limit
- * for a nested transaction is reduced by the length of its parent's longest list.
+ * for a nested transaction is reduced by the length of its parent's longest list. `recoveryRevision` replaces the operand of
+ * that name, so the log holds an ordinary comparison.
  */
-export function txnFrom(request: TxnRequest, opsMax: number): TxnCommand {
-  const command = txnAt(request, opsMax, 1);
+export function txnFrom(request: TxnRequest, opsMax: number, recoveryRevision: number): TxnCommand {
+  const command = txnAt(request, opsMax, 1, recoveryRevision);
   throwIfRefused(checkTxn(command, opsMax));
   return command;
 }
 
-function txnAt(request: TxnRequest, opsMax: number, depth: number): TxnCommand {
+function txnAt(request: TxnRequest, opsMax: number, depth: number, recoveryRevision: number): TxnCommand {
   if (depth > TXN_DEPTH_MAX) throw new QuorateError('TXN_TOO_DEEP', `deeper than ${TXN_DEPTH_MAX} levels`);
   const { compare, success, failure } = request;
   const ops = Math.max(compare.length, success.length, failure.length);
   if (ops > opsMax) throw new QuorateError('TOO_MANY_OPS', `${ops} in one list, at most ${opsMax} at depth ${depth}`);
   return {
     kind: 'txn',
-    compares: compare.map(compareFrom),
-    success: success.map((op) => opFrom(op, opsMax - ops, depth)),
-    failure: failure.map((op) => opFrom(op, opsMax - ops, depth)),
+    compares: compare.map((one) => compareFrom(one, recoveryRevision)),
+    success: success.map((op) => opFrom(op, opsMax - ops, depth, recoveryRevision)),
+    failure: failure.map((op) => opFrom(op, opsMax - ops, depth, recoveryRevision)),
   };
 }
 
-function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
+function opFrom({ request }: RequestOp, opsMax: number, depth: number, recoveryRevision: number): TxnOp {
   switch (request?.$case) {
     case 'requestRange':
       return rangeFrom(request.value);
@@ -135,7 +136,7 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
     case 'requestDeleteRange':
       return deleteRangeFrom(request.value);
     case 'requestTxn':
-      return txnAt(request.value, opsMax, depth + 1);
+      return txnAt(request.value, opsMax, depth + 1, recoveryRevision);
     case 'requestFence':
       return {
         kind: 'fence',
@@ -163,16 +164,16 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
   }
 }
 
-function compareFrom(request: WireCompare): Compare {
+function compareFrom(request: WireCompare, recoveryRevision: number): Compare {
   if (request.key.length === 0) throw new QuorateError('EMPTY_KEY', 'compare without a key');
   const result = compareResults[request.result];
   if (result === undefined) throw new QuorateError('INVALID_COMPARE', `result ${request.result}`);
   const common = { key: byteStringFrom(request.key), rangeEnd: byteStringFrom(request.rangeEnd), result };
-  return { ...common, ...operandOf(request) };
+  return { ...common, ...operandOf(request, recoveryRevision) };
 }
 
 /** Returns the target and operand of a compare. As in etcd, a missing or mismatched operand counts as zero or empty. */
-function operandOf({ target, targetUnion: given }: WireCompare) {
+function operandOf({ target, targetUnion: given }: WireCompare, recoveryRevision: number) {
   switch (target) {
     case 0:
       return { target: 'version', operand: given?.$case === 'version' ? clampedInteger(given.value) : 0 } as const;
@@ -182,6 +183,8 @@ function operandOf({ target, targetUnion: given }: WireCompare) {
         operand: given?.$case === 'createRevision' ? clampedInteger(given.value) : 0,
       } as const;
     case 2:
+      if (given?.$case === 'recoveryRevision' && given.value)
+        return { target: 'mod', operand: recoveryRevision } as const;
       return { target: 'mod', operand: given?.$case === 'modRevision' ? clampedInteger(given.value) : 0 } as const;
     case 3:
       return { target: 'value', operand: given?.$case === 'value' ? byteStringFrom(given.value) : '' } as const;

@@ -62,7 +62,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
   });
 
   const serveTxn = async (request: TxnRequest, context: CallContext) => {
-    const command = txnFrom(request, limits.maxTxnOps);
+    const command = txnFrom(request, limits.maxTxnOps, member.recoveryRevision);
     const isRead = isReadOnlyTxn(command);
     if (!isRead) assertFits(context, limits);
     const result = await member.txn(command, context.options);

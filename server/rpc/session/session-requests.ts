@@ -36,7 +36,7 @@ import { type Content, rangeContent, small, timeToLiveContent, txnContent, write
 import type { SizedRequest } from './session-frames.ts';
 
 export interface SessionRequestsDeps {
-  readonly member: Pick<Member, 'txn'>;
+  readonly member: Pick<Member, 'txn' | 'recoveryRevision'>;
   readonly leases: Pick<LeaseMember, 'keepAlive' | 'timeToLive'>;
   readonly sessions: SessionMember;
   readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder' | 'values' | 'isExpiring' | 'joinsCrowd' | 'keeps'>;
@@ -110,7 +110,7 @@ export class SessionRequests {
 
   async #readTxn(request: Parameters<typeof txnFrom>[0], options: RequestOptions): Promise<Content> {
     const { member, limits } = this.#deps;
-    const command = txnFrom(request, limits.maxTxnOps);
+    const command = txnFrom(request, limits.maxTxnOps, member.recoveryRevision);
     if (!isReadOnlyTxn(command))
       throw new QuorateError('INVALID_SEQUENCE', 'a transaction that writes needs a sequence number');
     return txnContent(await member.txn(command, options));
@@ -228,7 +228,7 @@ export class SessionRequests {
       case 'deleteRange':
         return deleteRangeFrom(operation.value);
       case 'txn':
-        return txnFrom(operation.value, this.#deps.limits.maxTxnOps);
+        return txnFrom(operation.value, this.#deps.limits.maxTxnOps, this.#deps.member.recoveryRevision);
       case 'compact':
         return compactFrom(operation.value);
       case 'leaseGrant':

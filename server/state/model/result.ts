@@ -228,6 +228,8 @@ export interface PutRevision {
 /** A member as it is stored. Removed members keep their record. */
 export interface MemberRecord extends MemberInfo {
   readonly isRemoved?: true;
+  /** Set only in the record that state/recovery-mark.ts describes. */
+  readonly recoveryRevision?: number;
 }
 
 export interface MemberInfo {

@@ -108,8 +108,9 @@ export function encodeMember(member: MemberRecord): Uint8Array {
 }
 
 export function memberMessage(member: MemberRecord): storageProto.MemberRecord {
-  const { id, name, peerUrls, clientUrls, isRemoved = false, willVote = false } = member;
-  return { id, name, peerUrls: [...peerUrls], clientUrls: [...clientUrls], removed: isRemoved, willVote };
+  const { id, name, peerUrls, clientUrls, isRemoved = false, willVote = false, recoveryRevision } = member;
+  const message = { id, name, peerUrls: [...peerUrls], clientUrls: [...clientUrls], removed: isRemoved, willVote };
+  return recoveryRevision === undefined ? message : { ...message, recoveryRevision: BigInt(recoveryRevision) };
 }
 
 export function decodeMember(payload: Buffer): MemberRecord {
@@ -117,8 +118,16 @@ export function decodeMember(payload: Buffer): MemberRecord {
 }
 
 export function memberFrom(record: storageProto.MemberRecord): MemberRecord {
-  const { id, name, peerUrls, clientUrls, removed, willVote } = record;
-  return { id, name, peerUrls, clientUrls, ...(removed && { isRemoved: true }), ...(willVote && { willVote }) };
+  const { id, name, peerUrls, clientUrls, removed, willVote, recoveryRevision } = record;
+  return {
+    id,
+    name,
+    peerUrls,
+    clientUrls,
+    ...(removed && { isRemoved: true }),
+    ...(willVote && { willVote }),
+    ...(recoveryRevision !== undefined && { recoveryRevision: safeInteger(recoveryRevision) }),
+  };
 }
 
 export function encodeLease(lease: LeaseInfo): Uint8Array {

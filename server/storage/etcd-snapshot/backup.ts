@@ -22,6 +22,8 @@ import { appliedElement, OWN_BUCKET, ownElement, userIdElement } from './own-sta
 const SLICE_RECORDS = 512;
 /** The key of the cluster ID in the `meta` bucket. Its value is text. */
 const CLUSTER_ID_KEY = 'quorateClusterId';
+/** The key in the `meta` bucket of the revision of the last recovery. It is absent if there was none. */
+export const RECOVERY_REVISION_KEY = 'quorateRecoveryRevision';
 
 /** One pass counts the file's pages, and one writes them. */
 export const BACKUP_PASSES = 2;
@@ -161,9 +163,13 @@ function authSettings({ settings }: AuthRecord & { readonly kind: 'authSettings'
 }
 
 /** Returns the entries of etcd's `meta` bucket, sorted by key. */
-function metaElements({ applied, compactedRevision }: StateRecords, clusterId: bigint): readonly LeafElement[] {
+function metaElements(
+  { applied, compactedRevision, members }: StateRecords,
+  clusterId: bigint,
+): readonly LeafElement[] {
   const compacted = revisionKey({ main: Math.max(compactedRevision, 0), sub: 0 });
   const isCompacted = compactedRevision > 0;
+  const recoveryRevision = members.find((record) => record.recoveryRevision !== undefined)?.recoveryRevision ?? 0;
   return [
     settingElement('consistent_index', number64(applied.index)),
     ...(isCompacted
@@ -171,6 +177,7 @@ function metaElements({ applied, compactedRevision }: StateRecords, clusterId: b
       : []),
     settingElement('term', number64(applied.term)),
     settingElement(CLUSTER_ID_KEY, Buffer.from(formatId(clusterId))),
+    ...(recoveryRevision > 0 ? [settingElement(RECOVERY_REVISION_KEY, number64(recoveryRevision))] : []),
   ].toSorted(byKey);
 }
 

@@ -13,6 +13,7 @@ import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '
 import { bumpedCounter, counterWrites, NUMBER_MAX, RECOVERY_BUMP_MIN } from '../counter-bump.ts';
 import { numberAt, smallRevisionOf } from '../data-dir/bootstrap-disks.ts';
 import { BackupError } from '../storage-errors.ts';
+import { RECOVERY_REVISION_KEY } from './backup.ts';
 import type { LeafElement } from './bolt-page.ts';
 import { type BoltReader, readAs } from './bolt-reader.ts';
 import { leaseFrom, revisionFrom, roleFrom, userFrom } from './etcd-records.ts';
@@ -26,6 +27,8 @@ export interface RestoreOptions {
   readonly bumpRevision?: number;
   /** Derives the default bump from the clock of `--small-revisions`. */
   readonly smallRevisions?: boolean | undefined;
+  /** Set by `quorate import-etcd`, for which etcd's clients are stopped before the snapshot. */
+  readonly isImport?: boolean;
   readonly nowMs: number;
   /** The index at which the new cluster's Raft log starts. Restored leases count as granted at this index. */
   readonly startIndex: number;
@@ -52,6 +55,11 @@ export interface RestoredState {
    * restored records and would make table files overlap. The caller must store it separately.
    */
   readonly compactedRevision: number;
+  /**
+   * The revision of the last recovery that may have lost writes, or 0. A migration loses none, so it keeps the value of
+   * the backup. The caller must store it, like `compactedRevision`.
+   */
+  readonly recoveryRevision: number;
   /** The feature level of the original cluster, which affects how commands treat the stored keys. 0 for etcd. */
   readonly level: number;
   /** A summary of the backup's content. */
@@ -83,7 +91,8 @@ type Write = (writes: readonly StateWrite[]) => Promise<void>;
 export async function restoreState(backup: BoltReader, options: RestoreOptions, write: Write): Promise<RestoredState> {
   for (const bucket of ['lease', 'authUsers', 'authRoles']) checkRecordCount(backup, bucket);
   const leases = new Set(Array.from(leasesIn(backup, options.startIndex), (some) => some.map(({ id }) => id)).flat());
-  const history = new RestoredHistory(readMeta(backup), leases, options.attachLease);
+  const meta = readMeta(backup);
+  const history = new RestoredHistory(meta, leases, options.attachLease);
   for (const elements of backup.entries('key')) {
     await write(elements.flatMap((element) => readAs('key', element, () => history.add(element))));
   }
@@ -104,7 +113,9 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   const users = await restoreUsers(backup, options, write);
   const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks: own.locks };
   const warnings = [...history.warnings, ...own.warnings];
-  return { revision, compactedRevision, level: own.level, found: counts, warnings };
+  const isMigration = bump === 0 || (options.isImport === true && !own.isFromQuorate);
+  const recoveryRevision = isMigration ? Math.min(meta.recoveryRevision, revision) : revision;
+  return { revision, compactedRevision, recoveryRevision, level: own.level, found: counts, warnings };
 }
 
 /** Returns the amount that a restore adds to the backup's revision without `--bump-revision`. */
@@ -152,6 +163,7 @@ interface Meta {
   readonly compacted: number;
   readonly index: number;
   readonly term: number;
+  readonly recoveryRevision: number;
 }
 
 function readMeta(backup: BoltReader): Meta {
@@ -166,7 +178,12 @@ function readMeta(backup: BoltReader): Meta {
   }
   const number = (name: string): number => numbers.get(name) ?? 0;
   const compacted = Math.max(number('finishedCompactRev'), number('scheduledCompactRev'));
-  return { compacted, index: number('consistent_index'), term: number('term') };
+  return {
+    compacted,
+    index: number('consistent_index'),
+    term: number('term'),
+    recoveryRevision: number(RECOVERY_REVISION_KEY),
+  };
 }
 
 /** Converts the backup's key history, and validates it in the same way as a member does at startup. */
@@ -259,16 +276,23 @@ interface OwnStateDeps {
   readonly isCurrent: RestoredHistory['isCurrent'];
 }
 
-/** Restores the counters of sessions and locks, and the held locks. Returns the number of holders and the feature level. */
+interface OwnState extends Pick<RestoredState, 'level' | 'warnings'> {
+  /** The number of restored holders. */
+  readonly locks: number;
+  /** Whether Quorate wrote the backup, and etcd has not run on it since. */
+  readonly isFromQuorate: boolean;
+}
+
+/** Restores the counters of sessions and locks, and the held locks. */
 async function restoreOwnState(
   backup: BoltReader,
   { convert, bumped, isCurrent }: OwnStateDeps,
   write: Write,
-): Promise<Pick<RestoredState, 'level' | 'warnings'> & { readonly locks: number }> {
+): Promise<OwnState> {
   let level = 0;
   let sessions: SessionClock = { timeMs: 0, lastId: 0 };
   let grants: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
-  let areGrantsCurrent = false;
+  let isFromQuorate = false;
   let locks = 0;
   for (const record of ownRecords(backup)) {
     if (record.kind === 'applied') {
@@ -277,20 +301,20 @@ async function restoreOwnState(
         throw new BackupError('NEWER_RELEASE', text);
       }
       level = record.applied.level;
-      areGrantsCurrent = isCurrent(record.applied);
+      isFromQuorate = isCurrent(record.applied);
     } else if (record.kind === 'sessionClock') sessions = record.clock;
     else if (record.kind === 'grantClock') grants = record.clock;
     else {
       const entry = convert(record.entry);
       if (entry === undefined) continue;
       locks += 1;
-      if (areGrantsCurrent) await write([{ kind: 'putGrant', entry }]);
+      if (isFromQuorate) await write([{ kind: 'putGrant', entry }]);
     }
   }
   await write(counterWrites(sessions, grants, bumped));
-  if (areGrantsCurrent || locks === 0) return { locks, level, warnings: [] };
+  if (isFromQuorate || locks === 0) return { locks, level, isFromQuorate, warnings: [] };
   const warning = `${locks} locks are dropped, because etcd has run on this data and has not kept them up to date`;
-  return { locks: 0, level, warnings: [warning] };
+  return { locks: 0, level, isFromQuorate, warnings: [warning] };
 }
 
 function newUserIds(backup: BoltReader, lastReservedId: number): RestoredIds['userIds'] {

@@ -86,6 +86,7 @@ const NEEDS_MONITOR = 'These members have no WorkMonitor: see stuck-work.slow.te
 const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'LeaderKey.name': 'Clients send back the key that Campaign returned. Its `key` contains the name.',
   'Resign: LeaderKey.lease': 'Its `key` and `rev` identify the leadership. Only Proclaim needs the lease.',
+  'Compare.recovery_revision': 'It is 0, like a missing operand, until the cluster is recovered.',
   'Request.traceparent': 'It is only logged.',
   'GrantForceRequest.reason': 'It is only logged.',
   'Exchange: LeaseBinding.grace_ms': NEEDS_KEEPALIVE,

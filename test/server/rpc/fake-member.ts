@@ -37,6 +37,7 @@ export class FakeMember implements Member, Admin {
   isReady = true;
   servingState: ServingState = 'serving';
   isLearner = false;
+  readonly recoveryRevision = 0;
   /** Awaited before every result, so that a test can keep calls pending. */
   hold: Promise<void> = Promise.resolve();
   failure: Error | undefined;

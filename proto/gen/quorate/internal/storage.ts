@@ -114,6 +114,11 @@ export interface MemberRecord {
   removed: boolean;
   /** True for a learner that the leader promotes automatically once it has caught up. */
   willVote: boolean;
+  /**
+   * Only in the removed record with the ID 2^64-1, which is no member: the revision of the last restore or forced
+   * recovery that may have lost writes.
+   */
+  recoveryRevision?: bigint | undefined;
 }
 
 /** A lease. Its attached keys are not listed here, because each key records its lease. */
@@ -805,7 +810,15 @@ export const StoredKeyValue: MessageFns<StoredKeyValue> = {
 };
 
 function createBaseMemberRecord(): MemberRecord {
-  return { id: 0n, name: "", peerUrls: [], clientUrls: [], removed: false, willVote: false };
+  return {
+    id: 0n,
+    name: "",
+    peerUrls: [],
+    clientUrls: [],
+    removed: false,
+    willVote: false,
+    recoveryRevision: undefined,
+  };
 }
 
 export const MemberRecord: MessageFns<MemberRecord> = {
@@ -830,6 +843,12 @@ export const MemberRecord: MessageFns<MemberRecord> = {
     }
     if (message.willVote !== false) {
       writer.uint32(48).bool(message.willVote);
+    }
+    if (message.recoveryRevision !== undefined) {
+      if (BigInt.asIntN(64, message.recoveryRevision) !== message.recoveryRevision) {
+        throw new globalThis.Error("value provided for field message.recoveryRevision of type int64 too large");
+      }
+      writer.uint32(56).int64(message.recoveryRevision);
     }
     return writer;
   },
@@ -895,6 +914,14 @@ export const MemberRecord: MessageFns<MemberRecord> = {
             message.willVote = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.recoveryRevision = reader.int64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -918,6 +945,9 @@ export const MemberRecord: MessageFns<MemberRecord> = {
     message.clientUrls = object.clientUrls?.map((e) => e) || [];
     message.removed = object.removed ?? false;
     message.willVote = object.willVote ?? false;
+    message.recoveryRevision = (object.recoveryRevision !== undefined && object.recoveryRevision !== null)
+      ? BigInt(object.recoveryRevision)
+      : undefined;
     return message;
   },
 };

@@ -2,17 +2,11 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import type { Client } from '../../../../client/index.ts';
-import { successorId } from '../../../../common/cluster-lineage.ts';
-import { restoreMember } from '../../../../server/backup/restore-member.ts';
 import { seededRandom } from '../../../../server/lib/random.ts';
-import { LeasedKeys } from '../../../../server/state/lease/leased-keys.ts';
-import { LAST_RESERVED } from '../../../../server/state/model/caller.ts';
-import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.ts';
+import { backUp, restore, TICKS } from '../../restored-cluster.ts';
 import { SdkCluster } from '../../sdk-cluster.ts';
 
 const CLUSTER_ID = 0x1234_5678_9abc_def0n;
-/** Idle ticks cost most of the CPU time. */
-const TICKS = { heartbeatMs: 250, electionMs: 1_000 };
 const TIMING = { every: 10_000 };
 const queueOf = (client: Client) => client.queue('jobs', { value: z.string() });
 
@@ -22,38 +16,6 @@ async function start() {
   await cluster.startAll();
   const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimer(resolve, ms));
   return { cluster, sleep, advanceTo: (ms: number) => cluster.run(sleep(ms - cluster.clock.now())) };
-}
-
-async function backUp({ nodes }: SdkCluster): Promise<Buffer> {
-  const reader = await nodes.member(1n).kv.admin.openBackup();
-  const pieces: Buffer[] = [];
-  for await (const piece of reader.pieces) pieces.push(piece);
-  await reader.close();
-  return Buffer.concat(pieces);
-}
-
-async function restore({ clock }: SdkCluster, backup: Buffer): Promise<SdkCluster> {
-  const clusterId = successorId(CLUSTER_ID, 'restored', 9n);
-  const restored = new SdkCluster(1, { clock, clusterId, seed: 2, ...TICKS });
-  onTestFinished(() => restored.nodes.stopAll());
-  const leased = new LeasedKeys();
-  const restoring = restoreMember({
-    backup: new BoltReader((position, bytes) => backup.subarray(position, position + bytes)),
-    newDisk: () => restored.nodes.disk(1n).mount(),
-    refuseLocked: () => Promise.resolve(),
-    identityFile: restored.nodes.identityFile(1n),
-    identity: { clusterId, memberId: 1n },
-    members: [{ id: 1n, name: 'm1', peerUrls: [], clientUrls: [] }],
-    pendingRestore: { name: '', peerUrls: [], restoreId: 'r', others: [], waitsFor: 'none', isImport: false },
-    clear: () => Promise.resolve(),
-    newKey: () => 'key',
-    attachLease: (key, lease) => leased.attach(key, lease),
-    lastReservedId: LAST_RESERVED,
-    nowMs: clock.wallTime(),
-  });
-  await restored.run(restoring);
-  await restored.startAll();
-  return restored;
 }
 
 it('after a restore from a backup, groups keep their order, the limit holds, and schedules continue', async () => {

@@ -40,6 +40,7 @@ export async function backupOf(buckets: Buckets): Promise<BoltReader> {
 
 export interface RestoredFromOptions {
   readonly bumpRevision?: number;
+  readonly isImport?: boolean;
   /** The wall clock time of the restore. */
   readonly nowMs?: number;
   readonly disk?: CrashDisk;
@@ -49,7 +50,12 @@ export interface RestoredFromOptions {
 
 export async function restoredFrom(
   backup: BoltReader,
-  { disk = new CrashDisk(), identityFile = new MemoryIdentityFile(), ...options }: RestoredFromOptions = {},
+  {
+    disk = new CrashDisk(),
+    identityFile = new MemoryIdentityFile(),
+    isImport = false,
+    ...options
+  }: RestoredFromOptions = {},
 ): Promise<RestoredState & { readonly machine: StateMachine; readonly store: MemberStore }> {
   const leased = new LeasedKeys();
   const restored = await restoreMember({
@@ -63,7 +69,7 @@ export async function restoredFrom(
     identityFile,
     identity: { clusterId: CLUSTER, memberId: MEMBER },
     members: MEMBERS,
-    pendingRestore: { name: 'a', peerUrls: [], restoreId: 'r', others: [], waitsFor: 'none', isImport: false },
+    pendingRestore: { name: 'a', peerUrls: [], restoreId: 'r', others: [], waitsFor: 'none', isImport },
     clear: () => Promise.resolve(),
     newKey: () => 'key',
     attachLease: (key, lease) => leased.attach(key, lease),

@@ -161,6 +161,12 @@ describe('restoring an etcd snapshot', () => {
     }
   });
 
+  it("records a restore of etcd's data as a recovery, but not an import", async () => {
+    const backup = await backupOf({ key: [put(2, 'a')] });
+    expect((await restoredFrom(backup, { bumpRevision: 10 })).machine.recoveryRevision).toBe(12);
+    expect((await restoredFrom(backup, { bumpRevision: 10, isImport: true })).machine.recoveryRevision).toBe(0);
+  });
+
   it('keeps a key whose lease is missing, and warns', async () => {
     const onLease = revisionElement({
       revision: { main: 2, sub: 0 },

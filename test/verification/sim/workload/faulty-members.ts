@@ -16,6 +16,7 @@ function wrap(kv: Member, changed: Partial<Member>): Member {
     rangeChunk: (query, options) => kv.rangeChunk(query, options),
     compact: (command, physical, options) => kv.compact(command, physical, options),
     admin: kv.admin,
+    recoveryRevision: kv.recoveryRevision,
     isLearner: false,
     servingState: 'serving',
     onServingChange: (listener) => kv.onServingChange(listener),

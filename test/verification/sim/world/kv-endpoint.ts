@@ -211,6 +211,10 @@ export class KvEndpoint implements Member, Admin {
     return this.#deps.kv.admin.openBackup(options);
   }
 
+  get recoveryRevision(): number {
+    return this.#deps.kv.recoveryRevision;
+  }
+
   get isLearner(): boolean {
     return this.#deps.kv.isLearner;
   }
