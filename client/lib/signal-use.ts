@@ -4,6 +4,8 @@
  */
 const used = new WeakSet<object>();
 const seen = new WeakSet<object>();
+/** For each task, the checks of the callbacks that are running inside it. */
+const nestedChecks = new WeakMap<object, Set<() => boolean>>();
 /** The signal that the SDK itself is reading or aborting. */
 let unobservedSignal: AbortSignal | undefined;
 
@@ -60,13 +62,19 @@ export function forgetUse(signal: AbortSignal): void {
   else used.delete(signal);
 }
 
-/** Records that a callback inside `task` has used its own `stopSignal`. */
-export function markUsed(task: object): void {
-  used.add(task);
+/** Lets a callback's use of its own `stopSignal` count for `task`, which encloses it. Call the result when the callback has ended. */
+export function shareUse(task: object, hasUsedStop: () => boolean): () => void {
+  const checks = nestedChecks.getOrInsertComputed(task, () => new Set()).add(hasUsedStop);
+  return () => {
+    checks.delete(hasUsedStop);
+    if (hasUsedStop()) used.add(task);
+  };
 }
 
 export function wasUsed(signalOrTask: object | undefined): boolean {
-  return signalOrTask !== undefined && used.has(signalOrTask);
+  if (signalOrTask === undefined) return false;
+  const checks = nestedChecks.get(signalOrTask);
+  return used.has(signalOrTask) || checks?.values().some((hasUsedStop) => hasUsedStop()) === true;
 }
 
 /** For a task, it records that a callback inside that task has seen the stop. */

@@ -78,7 +78,8 @@ export type FeedBatch = WatchBatch & {
   readonly signal: AbortSignal;
   /**
    * Aborts with `signal`, and when the consumer is stopped. To leave the batch to the next consumer, call
-   * `batch.stopSignal.throwIfAborted()`.
+   * `batch.stopSignal.throwIfAborted()`. After any other use, also in an earlier batch, a batch that returns after a stop
+   * is delivered again, unless it has called `commit`.
    */
   readonly stopSignal: AbortSignal;
   /**
@@ -290,7 +291,6 @@ class FeedConsumer {
       ...ownedGrant(worker.deps, grant),
       task: { isRecorded: true },
       handle: this.#signals,
-      hasUsedStop: () => this.#signals.hasUsedStop,
       progressHandle: grant,
       waitSignal: worker.signal,
       name: label,
@@ -445,11 +445,14 @@ class FeedConsumer {
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
     const hasCallback = isSink || given !== undefined;
     const traced = hasCallback ? (): Traced => ({ target: 'batch', name, handle: grant }) : undefined;
-    const call = (task: Task): Promise<unknown> | undefined => {
-      if (isSink) return this.#worker.call(() => destination.store({ name: sinkName, grant }, cursor, given), task);
-      return given && this.#worker.call(async () => destination(given), task);
+    let hasUsedStop = false;
+    const run = async (): Promise<void> => {
+      await (isSink ? destination.store({ name: sinkName, grant }, cursor, given) : given && destination(given));
+      // Only the first reaction to the return can tell whether the callback has ended before its stop.
+      hasUsedStop = this.#signals.hasUsedStop;
     };
-    await this.#run(call, { traced, hasCommitted: () => accepted !== undefined });
+    const call = (task: Task): Promise<void> | undefined => (hasCallback ? this.#worker.call(run, task) : undefined);
+    await this.#run(call, { traced, hasUsedStop: () => hasUsedStop, hasCommitted: () => accepted !== undefined });
     if (cursor > 0) {
       this.#restarts.count = 0;
       this.#interruptions = 0;
@@ -470,7 +473,7 @@ class FeedConsumer {
 
   async #run<Result>(
     callback: (task: Task) => Promise<Result> | Result,
-    batch?: Pick<Owned, 'traced' | 'hasCommitted'>,
+    batch?: Pick<Owned, 'traced' | 'hasUsedStop' | 'hasCommitted'>,
   ): Promise<Result> {
     const { signal } = this.#worker;
     const mayStart = (): boolean => {

@@ -14,7 +14,7 @@ import { retryAfterMsOf } from '../../core/retry-after.ts';
 import { type Cause, type ErrorFate, fateOf, retryAfterFateOf } from '../../core/work-fate.ts';
 import { type Logger, warnOnce } from '../../lib/logger.ts';
 import { onAbort } from '../../lib/on-abort.ts';
-import { forgetUse, markSeen, markUsed, peekAborted, wasSeen, wasUsed } from '../../lib/signal-use.ts';
+import { forgetUse, markSeen, peekAborted, shareUse, wasSeen, wasUsed } from '../../lib/signal-use.ts';
 import { type CallbackTracer, traceCallback } from './callback-trace.ts';
 import { Deadline } from './deadline.ts';
 import { carriedCauses } from './error-causes.ts';
@@ -165,14 +165,15 @@ class Supervision<Result> {
   async #call(callback: () => Promise<Result> | Result): Promise<StartedEnd<Result> | undefined> {
     let result: Result;
     this.#hasCalled = true;
+    this.#shareUse();
     try {
       result = await callback();
     } catch (error) {
-      this.#passOnUse();
+      this.#passOnSeenStop();
       return this.#threw(error, 'throw');
     }
     const { handle, hasCommitted } = this.#owned;
-    this.#passOnUse();
+    this.#passOnSeenStop();
     const end = this.#on(this.#mayHaveQuit && hasCommitted?.(result) !== true ? 'earlyReturn' : 'return');
     if (end === 'interrupted') return this.#threw(handle.stopSignal.reason);
     if (end === 'stalled') return this.#withoutResult(end);
@@ -198,11 +199,18 @@ class Supervision<Result> {
     return this.#phase === 'stopping' && (wasSeen(this.#owned.handle.stopSignal) || wasSeen(this.#owned.task));
   }
 
-  /** Lets the use of this callback's `stopSignal` count for the callbacks that enclose it. */
-  #passOnUse(): void {
-    const { tasks } = this.#owned.deps;
-    if (this.#hasUsedStop) for (const enclosing of tasks.enclosing()) markUsed(enclosing);
+  /** Lets the use of this callback's `stopSignal` count for the work that encloses it, which can return first. */
+  #shareUse(): void {
+    const { deps, task, hasUsedStop } = this.#owned;
+    if (hasUsedStop === undefined) return;
+    for (const enclosing of deps.tasks.enclosing())
+      if (enclosing.isRecorded === true && enclosing !== task) this.#atSettled.push(shareUse(enclosing, hasUsedStop));
+  }
+
+  /** If the stop that this callback has seen also stops an enclosing callback, it counts for both. */
+  #passOnSeenStop(): void {
     if (!this.#hasSeenStop) return;
+    const { tasks } = this.#owned.deps;
     const { signal } = this.#limits;
     if (signal !== undefined && peekAborted(signal)) markSeen(signal);
     if (tasks.stopSignal.aborted) for (const enclosing of tasks.callers()) markSeen(enclosing);

@@ -56,6 +56,8 @@ const USING: Record<string, Body> = {
     client.mutex('m').run(() => sleep(3_000), { signal }),
   'a lock inside it has used its own signal before the stop': (_, client, sleep) =>
     client.locks.request('m', (lock) => lock.stopSignal.aborted).then(() => sleep(3_000)),
+  'a lock inside it has used its own signal, and still runs': (_, client, sleep) =>
+    Promise.race([client.locks.request('m', (lock) => lock.stopSignal.aborted || sleep(4_000)), sleep(3_000)]),
 };
 const FINISHING: Record<string, Body> = {
   'it has ignored the stop': (_, _client, sleep) => sleep(3_000),
@@ -121,16 +123,20 @@ describe.each(['queue', 'feed', 'cron', 'once'] as const)('a stopped callback of
 });
 
 describe('a worker that runs one task with its stopSignal, and exits,', () => {
-  it.each<object>([{}, { jobTimeout: 9_000 }])('finishes a job whose last statement lets it close: %j', async (options) => {
+  it.each([
+    ['queue', {}],
+    ['queue', { jobTimeout: 9_000 }],
+    ['feed', {}],
+  ] as const)('finishes a callback of %s whose last statement lets it close: %j', async (kind, options) => {
     const { cluster, client, other } = await startWithClients();
     const { promise, resolve } = Promise.withResolvers<void>();
-    const job = async ({ stopSignal: signal }: Owner) => {
+    const callback = async ({ stopSignal: signal }: Owner) => {
       await client.kv.get('k', { signal });
       resolve();
     };
-    ROWS.queue.run(client, job, options).catch(noop);
+    ROWS[kind].run(client, callback, options).catch(noop);
     await cluster.advanceUntil(promise.then(() => client.close()));
-    expect(await IS_DONE.queue(other)).toBe(true);
+    expect(await IS_DONE[kind](other)).toBe(true);
   });
 
   it('finishes a run that closes its own schedule', async () => {
@@ -144,13 +150,16 @@ describe('a worker that runs one task with its stopSignal, and exits,', () => {
     expect(await IS_DONE.cron(other)).toBe(true);
   });
 
-  it('does not finish a job that returns the promise of its listener', async () => {
-    const { cluster, client, other } = await startWithClients();
-    ROWS.queue.run(client, ({ stopSignal }: Owner) => aborted(stopSignal), {}).catch(noop);
-    await cluster.advance(1_000);
-    await cluster.advanceUntil(client.close());
-    expect(await IS_DONE.queue(other)).toBe(false);
-  });
+  it.each(['queue', 'feed'] as const)(
+    'does not finish a callback of %s that returns the promise of its listener',
+    async (kind) => {
+      const { cluster, client, other } = await startWithClients();
+      ROWS[kind].run(client, ({ stopSignal }: Owner) => aborted(stopSignal), {}).catch(noop);
+      await cluster.advance(1_000);
+      await cluster.advanceUntil(client.close());
+      expect(await IS_DONE[kind](other)).toBe(false);
+    },
+  );
 });
 
 describe('a task that returns after it has seen its stop', () => {
