@@ -123,11 +123,11 @@ describe.each(['queue', 'feed', 'cron', 'once'] as const)('a stopped callback of
 });
 
 describe('a worker that runs one task with its stopSignal, and exits,', () => {
-  it.each([
+  it.each<['queue' | 'feed', object]>([
     ['queue', {}],
     ['queue', { jobTimeout: 9_000 }],
     ['feed', {}],
-  ] as const)('finishes a callback of %s whose last statement lets it close: %j', async (kind, options) => {
+  ])('finishes a callback of %s whose last statement lets it close: %j', async (kind, options) => {
     const { cluster, client, other } = await startWithClients();
     const { promise, resolve } = Promise.withResolvers<void>();
     const callback = async ({ stopSignal: signal }: Owner) => {
