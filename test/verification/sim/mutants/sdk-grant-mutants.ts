@@ -168,7 +168,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: "'now') void releaseAbandoned(deps, attempt, use);",
+        find: "'now') this.#abandoned = releaseAbandoned(deps, attempt, use);",
         replace: "'now') use.end(false);",
       },
       {
