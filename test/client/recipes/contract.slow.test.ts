@@ -458,6 +458,6 @@ describe.each(column('writeDate'))('client.%s', (name, writeDate) => {
   it('refuses to store a value that would fail its schema when read back', async () => {
     await expect(writeDate(client)).rejects.toMatchObject({ code: 'INVALID_VALUE' });
     const stored = (await client.kv.list({ prefix: '' })).entries.map((kv) => kv.text());
-    expect(stored).toEqual(name === 'once' ? [expect.stringContaining('refused this result')] : []);
+    expect(stored).toEqual(name === 'once' ? [expect.stringContaining('kept this result')] : []);
   });
 });

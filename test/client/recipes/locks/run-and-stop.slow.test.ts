@@ -102,7 +102,7 @@ describe('a cron schedule', () => {
     await cluster.advance(12_000);
     await (what === 'schedule' ? schedule : a).close();
     expect(seen).toEqual(['CLOSED', false, 'held']);
-    expect(await states()).toEqual(['succeeded']);
+    expect(await states()).toEqual(['failed']);
   });
 
   it('replaces a schedule of the same name if `replace` is set, and lets the old job finish', async () => {

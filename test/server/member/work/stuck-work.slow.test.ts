@@ -2,7 +2,6 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Client } from '../../../../client/index.ts';
-import { aborted } from '../../../client/fixture.ts';
 import { requirePeer } from '../../../harness/etcd.ts';
 import { everyTenSeconds, failWith, stageDeadWorker, stageStuckWork } from '../../../console/incidents.ts';
 import { hang, inBackground, startTimedMember } from '../../../console/timed-member.ts';
@@ -216,9 +215,10 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
     const app = await client('app');
     const options = { ...everyTenSeconds, missed: { all: 5 }, expectedDuration: 1_000 };
     for (const downMs of [55_000, 0]) {
-      const schedule = await app.cron('sync', options, ({ stopSignal }) => aborted(stopSignal));
+      const finished = Promise.withResolvers<void>();
+      const schedule = await app.cron('sync', options, () => finished.promise);
       await clock.advance(2_000);
-      await schedule.close();
+      await Promise.all([schedule.close(), finished.resolve()]);
       await clock.advance(downMs);
     }
     expect(await findings()).toEqual([]);
