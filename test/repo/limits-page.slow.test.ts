@@ -149,8 +149,8 @@ const expected: Record<string, () => number[]> = {
   '`globalConcurrency` of a queue': () => [constant('recipes/queue-groups', 'QUEUE_LIMIT_MAX', 'common')],
   'Concurrency of a queue consumer': () => [constant('recipes/queue/queue', 'CONCURRENCY_MAX', 'client')],
   'Lost consumers per job': () => [
-    constant('recipes/queue/queue-upkeep', 'LOSSES_MAX', 'client'),
-    constant('recipes/queue/queue-upkeep', 'SHARED_LOSSES_MAX', 'client'),
+    constant('recipes/queue/job-fate', 'LOSSES_MAX', 'client'),
+    constant('recipes/queue/job-fate', 'SHARED_LOSSES_MAX', 'client'),
   ],
   "History that a feed's cursor retains": () => [constant('member/maintenance/auto-compaction', 'HOLD_FACTOR')],
   "Restarts that a feed's sink requests": () => [constant('recipes/feed/feed', 'SINK_RESTARTS_MAX', 'client')],

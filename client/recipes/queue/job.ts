@@ -7,8 +7,8 @@ import type { Op } from '../../api/txn.ts';
 import { Assignment } from '../workers/assignment.ts';
 import { fenceNameOf } from '../workers/fence-name.ts';
 import type { Worker } from '../workers/worker.ts';
-import type { Arrival } from './queue-slots.ts';
 import type { QueueStore } from './queue-store.ts';
+import type { Arrival } from './slot-state.ts';
 
 /**
  * One attempt to run a job. Its `signal` aborts when another consumer may get the job. To hand the job back

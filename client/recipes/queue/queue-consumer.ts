@@ -3,7 +3,7 @@
  * claims ahead. It starts the jobs in the order of their arrival, whichever slot they are in.
  */
 import { parseCount } from '../../../common/recipes/queue-groups.ts';
-import { encodeConsumer, FIRST_AHEAD_SLOT, type StoredJob } from '../../../common/recipes/queue.ts';
+import { encodeConsumer, FIRST_AHEAD_SLOT } from '../../../common/recipes/queue.ts';
 import { get, put } from '../../api/txn.ts';
 import { ChangeSignal } from '../../calls/change-signal.ts';
 import { pause, waitAtMost } from '../../calls/waiting.ts';
@@ -13,11 +13,12 @@ import type { Timer } from '../../lib/clock.ts';
 import type { Worker } from '../workers/worker.ts';
 import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.ts';
 import { QueueAcks } from './queue-acks.ts';
-import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.ts';
+import { Attempt, type AttemptDeps, type ConsumerSettings, type SlotEnd } from './queue-attempt.ts';
 import { QueueRotation } from './queue-rotation.ts';
-import { type Arrival, QueueSlots } from './queue-slots.ts';
+import { QueueSlots } from './queue-slots.ts';
 import { frontPlace, type QueueStore } from './queue-store.ts';
 import { QueueUpkeep } from './queue-upkeep.ts';
+import type { Arrival } from './slot-state.ts';
 import { DRAIN_MS_MAX, isSuspect, SEPARATION_MS_PER_LOSS, worstSuspects } from './suspects.ts';
 
 /** An attempt that has started, and whose end is not stored yet. */
@@ -48,8 +49,6 @@ export class QueueConsumer<Value> {
   readonly #ahead: ClaimAhead;
   readonly #changes: ChangeSignal;
   readonly #started = new Set<Started<Value>>();
-  /** The jobs that count toward `concurrency`, by slot: their functions have not returned. */
-  readonly #running = new Map<number, StoredJob>();
   /** The number of running jobs that have lost a consumer. A crash must not add losses to jobs that wait behind them. */
   #runningWithLoss = 0;
   /** The group of each slot's latest job. */
@@ -80,9 +79,7 @@ export class QueueConsumer<Value> {
     const { globalConcurrency } = this.#settings;
     const storedLimit = await this.#announce(false, worker.signal);
     const consumers = worker.follow({ prefix: this.#store.keys.consumers });
-    void worker.spawn(
-      new QueueUpkeep(worker, this.#store, this.#settings.skipDeadLetters, consumers, lostInOutage).run(),
-    );
+    void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
     // The other consumers may rely on the upkeep of this one while it waits here.
     if (onLimitStored !== undefined && storedLimit !== globalConcurrency)
       await this.#store.fillSlots(worker, globalConcurrency ?? 0);
@@ -103,6 +100,10 @@ export class QueueConsumer<Value> {
     return (
       slot < this.#settings.concurrency || (slot >= FIRST_AHEAD_SLOT && slot < FIRST_AHEAD_SLOT + this.#ahead.slots)
     );
+  }
+
+  #isRunning(slot: number): boolean {
+    return this.#slots.stateOf(slot) === 'running';
   }
 
   /** Stores the consumer's record. Returns the limit of the queue, if it has one. */
@@ -141,8 +142,8 @@ export class QueueConsumer<Value> {
     if (this.#ahead.slots > 0 && this.#worker.deps.clock.now() > this.#handBackAt() + TIMER_DELAY_MS_MAX)
       return this.#pauseFor(() => this.#handBackAll());
     for (const arrival of arrivals.values()) {
-      if (this.#running.size >= this.#settings.concurrency) break;
-      if (!this.#running.has(arrival.slot)) void this.#start(arrival);
+      if (this.#slots.runningCount >= this.#settings.concurrency) break;
+      if (!this.#isRunning(arrival.slot)) void this.#start(arrival);
     }
     this.#openMissing();
     if (this.#waitTimer === undefined) this.#startWaitTimer();
@@ -154,7 +155,7 @@ export class QueueConsumer<Value> {
     const aheadEndsAt = claimsAhead ? this.#backlogSeenAt + BACKLOG_GAP_MS_MAX : Infinity;
     // A job whose function has committed `ackOp` keeps the next job of its own slot, which costs no further writes.
     for (const { slot, arrivedAt } of this.#slots.arrivals.values())
-      if (claimsAhead || !this.#running.has(slot)) return Math.min(arrivedAt + WAIT_MS_MAX, aheadEndsAt);
+      if (claimsAhead || !this.#isRunning(slot)) return Math.min(arrivedAt + WAIT_MS_MAX, aheadEndsAt);
     return aheadEndsAt;
   }
 
@@ -175,20 +176,19 @@ export class QueueConsumer<Value> {
 
   /** A job that still runs in a slot that the consumer no longer uses keeps one of the other slots closed. */
   #openMissing(): void {
-    const { open } = this.#slots;
     const { concurrency } = this.#settings;
     const wanted = concurrency + this.#ahead.slots;
-    if (open.size >= wanted || !this.#takesJobs) return;
-    const occupied = open.union(this.#running);
+    const lacking = wanted - this.#slots.usedCount;
+    if (lacking <= 0 || !this.#takesJobs) return;
     const used = Array.from({ length: wanted }, (_, at) =>
       at < concurrency ? at : FIRST_AHEAD_SLOT + at - concurrency,
     );
-    const missing = used.filter((slot) => !occupied.has(slot)).slice(0, Math.max(0, wanted - occupied.size));
+    const missing = used.filter((slot) => this.#slots.stateOf(slot) === 'closed').slice(0, lacking);
     if (missing.length > 0) this.#slots.openAll(missing);
   }
 
-  #begin(arrival: Arrival): Attempt<Value> {
-    this.#slots.take(arrival);
+  #take(purpose: 'start' | 'handBack', arrival: Arrival): Attempt<Value> {
+    this.#slots.take(purpose, arrival);
     const token = arrival.kv.modRevision;
     const rank = (this.#takenJobs += 1);
     return new Attempt(this.#attemptDeps, arrival, () => frontPlace((this.#returnToken ??= token), rank));
@@ -196,27 +196,26 @@ export class QueueConsumer<Value> {
 
   #start(arrival: Arrival): Promise<unknown> {
     const worker = this.#worker;
-    const attempt = this.#begin(arrival);
+    const attempt = this.#take('start', arrival);
     this.#returnToken = arrival.kv.modRevision;
     const onReturned = this.#countAsRunning(arrival);
     // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
     const running = worker.call(() => attempt.run(onReturned), attempt.task);
-    const ended = worker.spawn(running).then(() => {
+    const onEnded = (): void => {
       onReturned();
       this.#started.delete(started);
       attempt.assignment.forgetKey();
-      this.#deferralsInARow = attempt.isDeferred ? this.#deferralsInARow + 1 : 0;
-      if (!this.#slots.isLatest(arrival)) return;
-      if (attempt.leavesSlotClosed) void worker.spawn(this.#reopen(arrival));
-      else if (!this.#uses(arrival.slot)) void worker.spawn(this.#close(arrival.slot));
-    });
+      this.#onEnded(arrival, attempt.slotEnd);
+    };
+    const ended = worker.spawn(running).then(onEnded);
     const started = { arrival, attempt, ended };
     this.#started.add(started);
     return ended;
   }
 
   /** Returns an idempotent function that gives the job's share of `concurrency` to the next job. */
-  #countAsRunning({ slot, kv, job }: Arrival): () => void {
+  #countAsRunning(arrival: Arrival): () => void {
+    const { slot, kv, job } = arrival;
     const { clock } = this.#worker.deps;
     const startedAt = clock.now();
     // A key that is written again shows that an acknowledgement has found a further job.
@@ -225,22 +224,29 @@ export class QueueConsumer<Value> {
     // The next job of the same group stays in the slot only if no other job is ready, so further slots would stay empty.
     const showsReadyJobs = isFromBacklog && (job.groupId === undefined || job.groupId !== this.#lastGroups.get(slot));
     this.#lastGroups.set(slot, job.groupId);
-    this.#running.set(slot, job);
     this.#runningWithLoss += Number(job.losses > 0);
     return () => {
-      if (this.#running.get(slot) !== job) return;
-      this.#running.delete(slot);
+      if (!this.#slots.runs(arrival)) return;
+      this.#slots.record('return', arrival);
       this.#ahead.onJob(clock.now() - startedAt, showsReadyJobs && this.#runningWithLoss === 0 && !this.#isPaused);
       this.#runningWithLoss -= Number(job.losses > 0);
       this.#changes.notify();
     };
   }
 
+  #onEnded(arrival: Arrival, slotEnd: SlotEnd): void {
+    const { slot } = arrival;
+    this.#deferralsInARow = slotEnd === 'deferred' ? this.#deferralsInARow + 1 : 0;
+    if (slotEnd !== 'open') return void this.#worker.spawn(this.#reopen(arrival));
+    this.#slots.record('endOpen', arrival);
+    if (!this.#uses(slot) && this.#slots.stateOf(slot) === 'free') void this.#worker.spawn(this.#close(slot));
+  }
+
   /** A consumer that only defers jobs slows down, which leaves the backlog to the consumers that can run it. */
   async #reopen(arrival: Arrival): Promise<void> {
     const { deps, signal } = this.#worker;
     if (this.#deferralsInARow > 0) await pause(deps.clock, backoffDelayMs(SLOT_PAUSE, this.#deferralsInARow), signal);
-    if (this.#slots.isLatest(arrival) && !this.#slots.arrivals.has(arrival.slot)) this.#slots.open.delete(arrival.slot);
+    this.#slots.record('endClosed', arrival);
     this.#changes.notify();
   }
 
@@ -262,7 +268,7 @@ export class QueueConsumer<Value> {
 
   /** Withdraws `slots`, and hands back the jobs that have not started, except for those that `keep` selects. */
   async #handBackAll(
-    slots: readonly number[] = [...this.#slots.open],
+    slots: readonly number[] = this.#slots.listOpen(),
     keep: (arrivals: readonly Arrival[]) => readonly Arrival[] = () => [],
   ): Promise<readonly Arrival[]> {
     // The acknowledgements that are not sent yet can take further jobs.
@@ -270,15 +276,15 @@ export class QueueConsumer<Value> {
     const arrivals = (await this.#slots.withdraw(slots)).filter((arrival) => this.#slots.isNew(arrival));
     const kept = keep(arrivals);
     const handBack = async (arrival: Arrival): Promise<void> => {
-      await this.#begin(arrival).handBack();
-      this.#slots.open.delete(arrival.slot);
+      await this.#take('handBack', arrival).handBack();
+      this.#slots.record('endClosed', arrival);
     };
     await Promise.all(arrivals.filter((arrival) => !kept.includes(arrival)).map(handBack));
     return kept;
   }
 
   #mustSeparate({ slot, job }: Arrival): boolean {
-    return isSuspect(job, this.#settings.concurrency) && this.#uses(slot) && !this.#running.has(slot);
+    return isSuspect(job, this.#settings.concurrency) && this.#uses(slot) && !this.#isRunning(slot);
   }
 
   /** Runs a few suspects with all other slots closed, so that a crash counts only against them. */
@@ -304,7 +310,7 @@ export class QueueConsumer<Value> {
     for (const { attempt } of this.#started) attempt.assignment.requestStop(worker.signal.reason);
     // The next oldest consumer takes over the upkeep.
     void worker.spawn(this.#announce(true, worker.lease.signal));
-    const unstarted = this.#handBackAll([...this.#slots.open].filter((slot) => !this.#running.has(slot)));
+    const unstarted = this.#handBackAll(this.#slots.listOpen().filter((slot) => !this.#isRunning(slot)));
     const afterEnds = Array.from(this.#started, async ({ arrival, ended }) => {
       await Promise.all([ended, unstarted]);
       await this.#handBackAll([arrival.slot]);

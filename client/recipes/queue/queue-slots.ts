@@ -2,7 +2,8 @@
  * Opens and withdraws the slots of a consumer, and follows the jobs that the server puts into them. The consumer watches
  * only its own slots, so a job wakes one consumer.
  */
-import { decodeJob, FIRST_AHEAD_SLOT, formatSlot, slotOf, type StoredJob } from '../../../common/recipes/queue.ts';
+import { assert } from '../../../common/assert.ts';
+import { decodeJob, FIRST_AHEAD_SLOT, formatSlot, slotOf } from '../../../common/recipes/queue.ts';
 import { del, get, type Op } from '../../api/txn.ts';
 import type { WatchBatch } from '../../api/watch.ts';
 import { chunksOf } from '../../lib/chunks.ts';
@@ -11,32 +12,28 @@ import { RangeMirror } from '../runtime/range-mirror.ts';
 import { BATCH_OPS, lost, type Worker } from '../workers/worker.ts';
 import type { QueueRotation } from './queue-rotation.ts';
 import type { QueueStore } from './queue-store.ts';
+import { type Arrival, CLOSED, nextState, restingOf, type SlotEvent, type SlotState } from './slot-state.ts';
 
-/** A job that is in a slot and has not started. */
-export interface Arrival {
-  readonly slot: number;
-  /** The key of `kv`, which decodes it on every read. */
-  readonly key: string;
-  readonly kv: KeyValue;
-  readonly job: StoredJob;
-  readonly arrivedAt: number;
+interface Slot {
+  state: SlotState;
+  /** The revision up to which the slot's jobs have been started or handed back. */
+  handledUpTo: number;
 }
 
 /** The slots that one transaction withdraws. Its response can hold a job for each. */
 const WITHDRAWN_SLOTS_MAX = 8;
 
 export class QueueSlots {
-  /** The slots that are free or have a job. The server fills no other slot. */
-  readonly open = new Set<number>();
-  /** The jobs that have not started, by slot, in the order in which the queue has handed them out. */
-  readonly arrivals = new Map<number, Arrival>();
   readonly #worker: Worker;
   readonly #store: QueueStore;
   readonly #rotation: QueueRotation;
   readonly #prefix: string;
   readonly #mirror = new RangeMirror();
-  /** For each slot, the revision up to which its jobs have been handled. */
-  readonly #tokens = new Map<number, number>();
+  readonly #slots = new Map<number, Slot>();
+  /** An index of `#slots`, which only `#apply` writes, like the two counts. */
+  readonly #arrivals = new Map<number, Arrival>();
+  #runningCount = 0;
+  #closedCount = 0;
   /** Settles when the cluster has applied all openings so far. */
   #opening: Promise<unknown> = Promise.resolve();
 
@@ -52,6 +49,35 @@ export class QueueSlots {
     return this.#mirror.isKnown;
   }
 
+  /** The jobs that have not started, by slot, in the order in which the queue has handed them out. */
+  get arrivals(): ReadonlyMap<number, Arrival> {
+    return this.#arrivals;
+  }
+
+  get runningCount(): number {
+    return this.#runningCount;
+  }
+
+  /** The number of slots in any state but `closed`. */
+  get usedCount(): number {
+    return this.#slots.size - this.#closedCount;
+  }
+
+  stateOf(slot: number): SlotState['kind'] {
+    return this.#slots.get(slot)?.state.kind ?? 'closed';
+  }
+
+  /** Whether the function of `arrival` counts as running. */
+  runs(arrival: Arrival): boolean {
+    const { state } = this.#slotAt(arrival.slot);
+    return state.kind === 'running' && state.arrival === arrival;
+  }
+
+  /** Returns the slots that have a job, or that the server may fill. */
+  listOpen(): readonly number[] {
+    return [...this.#slots].filter(([, { state }]) => restingOf(state).kind !== 'closed').map(([slot]) => slot);
+  }
+
   /** Calls `onChange` after each change of the slots, until the worker's period ends. */
   async watch(onChange: () => void): Promise<void> {
     const worker = this.#worker;
@@ -60,7 +86,8 @@ export class QueueSlots {
     const onRollback = (): void => worker.end(lost("the cluster has lost data about this consumer's jobs"));
     for await (const batch of worker.watch({ prefix: this.#prefix }, mirror, onRollback)) {
       const wentBack = batch.kind === 'resync' && mirror.isKnown && batch.revision <= mirror.revision;
-      if (wentBack && [...this.#tokens.values()].some((token) => token >= batch.revision)) return onRollback();
+      if (wentBack && this.#slots.values().some(({ handledUpTo }) => handledUpTo >= batch.revision))
+        return onRollback();
       const wasKnown = mirror.isKnown;
       mirror.apply(batch);
       if (!mirror.isKnown) continue;
@@ -75,21 +102,23 @@ export class QueueSlots {
     return this.#mirror.revision > kv.modRevision && this.#mirror.keys.get(key)?.modRevision !== kv.modRevision;
   }
 
-  /** Whether no later job than `arrival` has been taken from its slot. */
-  isLatest({ slot, kv }: Arrival): boolean {
-    return this.#tokens.get(slot) === kv.modRevision;
-  }
-
   isNew({ slot, kv }: Arrival): boolean {
-    return kv.modRevision > (this.#tokens.get(slot) ?? 0);
+    return kv.modRevision > this.#slotAt(slot).handledUpTo;
   }
 
   /** Records that the consumer starts a job, or hands it back. */
-  take({ slot, kv }: Arrival): void {
-    this.#markHandled(slot, kv.modRevision);
+  take(kind: 'start' | 'handBack', arrival: Arrival): void {
+    assert(this.isNew(arrival), 'a job was taken from its slot twice');
+    this.#slotAt(arrival.slot).handledUpTo = arrival.kv.modRevision;
+    this.#apply(arrival.slot, { kind, arrival });
   }
 
-  /** Lets the server fill `slots`. A slot that is free or has a job already stays as it is. */
+  /** Records a later step of a job that the consumer has taken. */
+  record(kind: 'return' | 'endOpen' | 'endClosed', arrival: Arrival): void {
+    this.#apply(arrival.slot, { kind, arrival });
+  }
+
+  /** Lets the server fill `slots`, which count as closed. If one is free or has a job after all, it stays as it is. */
   openAll(slots: readonly number[]): void {
     const worker = this.#worker;
     const { lease, deps } = worker;
@@ -97,7 +126,7 @@ export class QueueSlots {
     const commits = chunksOf(slots, BATCH_OPS).map((chunk) =>
       worker.commit(deps.txn().then(...this.#rotation.deleteOps(chunk), ...chunk.map(claimOf))),
     );
-    for (const slot of slots) this.open.add(slot);
+    for (const slot of slots) this.#apply(slot, { kind: 'open' });
     this.#opening = worker.spawn(Promise.all([this.#opening, ...commits]).then(() => undefined));
   }
 
@@ -119,58 +148,85 @@ export class QueueSlots {
     return slots.flatMap((slot, at) => {
       const kv = results[at] as KeyValue | null;
       if (kv !== null) return [kv];
-      this.#markHandled(slot, revision);
-      this.open.delete(slot);
+      this.#onWithdrawn(slot, revision);
       return [];
     });
+  }
+
+  /** An acknowledgement that the cluster has applied after `revision` may have filled the slot again. */
+  #onWithdrawn(slot: number, revision: number): void {
+    const found = this.#slotAt(slot);
+    const latest = this.#arrivals.get(slot)?.kv.modRevision ?? found.handledUpTo;
+    found.handledUpTo = Math.max(revision, found.handledUpTo);
+    if (latest <= revision) this.#apply(slot, { kind: 'close' });
   }
 
   #follow(batch: WatchBatch): void {
     if (batch.kind !== 'events') return;
     const arrivedAt = this.#worker.deps.clock.now();
     for (const event of batch.events) {
-      if (event.kind === 'put') {
-        const arrival = arrivalOf(event.kv, arrivedAt);
-        this.arrivals.delete(arrival.slot);
-        if (this.isNew(arrival)) this.#add(arrival);
-        continue;
-      }
-      const slot = slotOf(event.key);
-      // An operator who removes a job leaves its slot closed.
-      if (this.arrivals.delete(slot)) this.open.delete(slot);
-      else this.#rotation.onEmptied(slot, event.revision);
+      if (event.kind === 'put') this.#onFilled(arrivalOf(event.kv, arrivedAt));
+      else this.#onEmptied(event.key, event.revision);
     }
   }
 
-  /** The watch may have missed removals, so only the slots with a job still count as open. */
-  #reload(): void {
-    const filled = [...this.#mirror.keys.values()];
-    this.arrivals.clear();
-    for (const slot of this.open)
-      if (slot < FIRST_AHEAD_SLOT && !this.#mirror.keys.has(this.#prefix + formatSlot(slot))) this.open.delete(slot);
-    for (const arrival of this.#arrivalsOf(filled)) this.#add(arrival);
+  #onFilled(arrival: Arrival): void {
+    if (this.#isSlotKey(arrival.key, arrival.slot) && this.isNew(arrival))
+      this.#apply(arrival.slot, { kind: 'arrive', arrival });
   }
 
-  #add(arrival: Arrival): void {
-    // Another program can write any key under the consumer's prefix.
-    if (arrival.key.slice(this.#prefix.length) !== formatSlot(arrival.slot)) return;
-    this.arrivals.set(arrival.slot, arrival);
-    this.open.add(arrival.slot);
+  #onEmptied(key: string, revision: number): void {
+    const slot = slotOf(key);
+    if (!this.#isSlotKey(key, slot)) return;
+    if (this.#arrivals.has(slot)) this.#apply(slot, { kind: 'remove' });
+    else this.#rotation.onEmptied(slot, revision);
+  }
+
+  /** Another program can write any key under the consumer's prefix. */
+  #isSlotKey(key: string, slot: number): boolean {
+    return key.slice(this.#prefix.length) === formatSlot(slot);
+  }
+
+  /** The watch may have missed removals, so only the ordinary slots with a job still count as open. */
+  #reload(): void {
+    const { keys } = this.#mirror;
+    for (const slot of this.#slots.keys()) {
+      const isInDoubt = slot < FIRST_AHEAD_SLOT && !keys.has(this.#prefix + formatSlot(slot));
+      this.#apply(slot, { kind: isInDoubt ? 'close' : 'remove' });
+    }
+    const filled = [...keys.values()].filter(({ key }) => this.#isSlotKey(key, slotOf(key)));
+    for (const arrival of this.#arrivalsOf(filled)) this.#onFilled(arrival);
   }
 
   #arrivalsOf(filled: readonly KeyValue[]): readonly Arrival[] {
     const arrivedAt = this.#worker.deps.clock.now();
     const arrivals = filled.map((kv) => arrivalOf(kv, arrivedAt)).filter((arrival) => this.isNew(arrival));
     // The jobs of one transaction have the same revision, and only the watch shows their order.
-    const places = new Map(Array.from(this.arrivals.keys(), (slot, place) => [slot, place]));
+    const places = new Map(Array.from(this.#arrivals.keys(), (slot, place) => [slot, place]));
     const placeOf = ({ slot }: Arrival): number => places.get(slot) ?? places.size + slot;
     return arrivals.sort((a, b) => a.kv.modRevision - b.kv.modRevision || placeOf(a) - placeOf(b));
   }
 
-  #markHandled(slot: number, revision: number): void {
-    this.#tokens.set(slot, Math.max(revision, this.#tokens.get(slot) ?? 0));
-    const arrival = this.arrivals.get(slot);
-    if (arrival !== undefined && arrival.kv.modRevision <= revision) this.arrivals.delete(slot);
+  #slotAt(slot: number): Slot {
+    const known = this.#slots.get(slot);
+    if (known !== undefined) return known;
+    const added = { state: CLOSED, handledUpTo: 0 };
+    this.#slots.set(slot, added);
+    this.#closedCount += 1;
+    return added;
+  }
+
+  #apply(slot: number, event: SlotEvent): void {
+    const found = this.#slotAt(slot);
+    const before = found.state;
+    const after = nextState(before, event);
+    found.state = after;
+    this.#runningCount += Number(after.kind === 'running') - Number(before.kind === 'running');
+    this.#closedCount += Number(after.kind === 'closed') - Number(before.kind === 'closed');
+    const resting = restingOf(after);
+    if (resting === restingOf(before)) return;
+    this.#arrivals.delete(slot);
+    if (resting.kind === 'arrived') this.#arrivals.set(slot, resting.arrival);
   }
 }
 

@@ -4,15 +4,12 @@ import { traceWork } from '../../api/tracing.ts';
 import { cmp, type Condition, del, get } from '../../api/txn.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
 import { repairGroups } from './group-repair.ts';
+import { type FateRules, fateOfJob } from './job-fate.ts';
 import { isUnchanged } from './queue-jobs.ts';
 import { QueueScheduler } from './queue-scheduler.ts';
 import { BACK, frontPlace, type QueueStore } from './queue-store.ts';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.ts';
 
-/** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
-const LOSSES_MAX = 10;
-/** The limit for a job that was lost together with other jobs, any of which may have been the cause. */
-const SHARED_LOSSES_MAX = 20;
 /** The delayed jobs that one transaction requeues. Each takes two operations, and is sent again with its payload. */
 const DUE_JOBS_MAX = BATCH_OPS / 2;
 const DUE_BYTES_MAX = 512 * 1024;
@@ -24,7 +21,7 @@ const RETURN_MS_MAX = 10_000;
 export class QueueUpkeep {
   readonly #worker: Worker;
   readonly #store: QueueStore;
-  readonly #skipsDeadLetters: boolean;
+  readonly #rules: FateRules;
   readonly #consumers: FollowedRange;
   /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
   #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
@@ -38,13 +35,13 @@ export class QueueUpkeep {
   constructor(
     worker: Worker,
     store: QueueStore,
-    skipsDeadLetters: boolean,
+    rules: FateRules,
     consumers: FollowedRange,
     lostInOutage: string | undefined,
   ) {
     this.#worker = worker;
     this.#store = store;
-    this.#skipsDeadLetters = skipsDeadLetters;
+    this.#rules = rules;
     this.#consumers = consumers;
     const waitsUntil = worker.deps.clock.now() + Math.min(worker.lease.ttlMs, RETURN_MS_MAX);
     if (lostInOutage !== undefined) this.#outage = { ownKey: this.#consumerKey(lostInOutage), waitsUntil };
@@ -66,7 +63,7 @@ export class QueueUpkeep {
         return undefined;
       }
       this.#isOldest = true;
-      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#skipsDeadLetters));
+      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#rules.skipDeadLetters));
       void this.#worker.spawn(new QueueScheduler(this.#worker, this.#store).run());
       void this.#worker.spawn(this.#watchDelayed());
     }
@@ -100,14 +97,10 @@ export class QueueUpkeep {
       if (this.#outage !== undefined && consumer !== this.#outage.ownKey && modRevision < joinedAt) continue;
       const active = this.#consumers.keys.has(consumer) ? null : await worker.send((options) => kv.get(key, options));
       if (active === null) continue;
-      const job = decodeJob(active);
-      const losses = job.losses + 1;
-      const lossesMax = jobCounts.get(consumer) === 1 ? LOSSES_MAX : SHARED_LOSSES_MAX;
-      const error =
-        job.error ?? (losses < lossesMax ? undefined : `${losses} consumers were lost while they had the job`);
+      const fate = fateOfJob(decodeJob(active), { kind: 'lost', isAlone: jobCounts.get(consumer) === 1 }, this.#rules);
       // The consumer may be too new for the local list.
-      const isMoved = await this.#move([[active, { ...job, losses, error }]], place, cmp(consumer).absent());
-      if (isMoved) traceWork('queue.jobs', this.#store.name, 1, error === undefined ? 'recovered' : 'dead');
+      const isMoved = await this.#move([[active, fate.job]], place, cmp(consumer).absent());
+      if (isMoved) traceWork('queue.jobs', this.#store.name, 1, fate.kind === 'dead' ? 'dead' : 'recovered');
     }
     // A consumer that has left may have raised the limit, or lost a job to an operator, without filling the free slots.
     if (limit !== null) await this.#store.fillSlots(worker);
@@ -156,7 +149,10 @@ export class QueueUpkeep {
     ...conditions: Condition[]
   ): Promise<boolean> {
     const areUnchanged = jobs.map(([kv]) => isUnchanged(kv));
-    const ops = jobs.flatMap(([kv, job]) => [del(kv.keyBytes), this.#store.move(job, place, this.#skipsDeadLetters)]);
+    const ops = jobs.flatMap(([kv, job]) => [
+      del(kv.keyBytes),
+      this.#store.move(job, place, this.#rules.skipDeadLetters),
+    ]);
     return (
       await this.#worker.commit(
         this.#store.deps

@@ -228,11 +228,11 @@ export class Queue<Input, Output = Input> {
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
     checkOptions('queue.process', options, PROCESS_OPTIONS);
-    const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = POLICIES.job.stopTimeout } = options;
+    const { concurrency = 1, attempts, backoff = 1_000, stopTimeout = POLICIES.job.stopTimeout } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     const { globalConcurrency, skipDeadLetters = false } = options;
     if (globalConcurrency !== undefined) checkInteger('globalConcurrency', globalConcurrency, 1, QUEUE_LIMIT_MAX);
-    checkInteger('attempts', attempts, 1);
+    if (attempts !== undefined) checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
     const { jobTimeout = Infinity, progressTimeout, schemaTimeout = 0 } = options;
     checkMs('jobTimeout', jobTimeout);
