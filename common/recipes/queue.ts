@@ -25,6 +25,9 @@ export interface StoredJob {
   readonly unreadableMs?: number | undefined;
   /** The errors after a stop or in an outage that have used no attempt. */
   readonly stopErrors?: number | undefined;
+  /** For a failing head: its newest error, and the revision from which it has blocked its group. 0.11.0 drops both. */
+  readonly lastError?: string | undefined;
+  readonly blockedAt?: number | undefined;
   /** Set in a dead letter, and for a stored value that is not a job. */
   readonly error?: string | undefined;
   readonly payload: Buffer;
@@ -67,6 +70,14 @@ export const PAYLOAD_BYTES_MAX = 256 * 1024;
 export const ERROR_LENGTH_MAX = 500;
 /** The length of `failedOn` and of `rejectedBy`. Together they take no more room than an error, which replaces them. */
 export const REMEMBERED_CONSUMERS_MAX = 64;
+/** The room that the server's limit for a job leaves beside the payload and the group. */
+const HEADER_BYTES_MAX = 4_000;
+/** The most bytes that JSON needs for one UTF-16 code unit. */
+const ESCAPE_BYTES = 6;
+/** From this many errors, a job blocks its group like a dead letter, although it is still retried. */
+const BLOCKING_FAILURES = 5;
+/** Follows the due time in the key of a failing head, so that the tools find blocked groups without reading jobs. */
+const FAILING_MARK = 'failing/';
 const CONSUMER_ID = /^[\w-]{1,20}$/;
 /** The digits of a slot's number in its keys. The state machine writes them, so a change needs a feature level. */
 export const SLOT_DIGITS = 4;
@@ -91,6 +102,26 @@ export function slotOf(key: string): number {
 /** Returns the group with which a key under the prefix `ready` ends. */
 export function groupIdOfReady(key: string, ready: string): string | undefined {
   return key.slice(ready.length).split('/')[1];
+}
+
+/** Whether a job that is no dead letter has failed so often that its group counts as blocked. */
+export function isFailingHead({
+  groupId,
+  failures,
+  error,
+}: Pick<StoredJob, 'groupId' | 'failures' | 'error'>): boolean {
+  return groupId !== undefined && error === undefined && failures >= BLOCKING_FAILURES;
+}
+
+/** Returns the place, relative to the queue's prefix, at which a job that moves to `place` is stored. */
+export function storedPlace(job: StoredJob, place: string): string {
+  if (job.error !== undefined) return `dead/${job.id}/`;
+  return isFailingHead(job) && place.startsWith('delayed/') ? place + FAILING_MARK : place;
+}
+
+/** Whether the value of `heads/GROUP` names a dead letter, or a failing head that waits for its retry. */
+export function isBlockingKey(head: string): boolean {
+  return head.startsWith('dead/') || (head.startsWith('delayed/') && head.includes(`/${FAILING_MARK}`));
 }
 
 /** Puts `id` at the end of a job's list of consumers. A full list loses its oldest entry. */
@@ -118,10 +149,17 @@ export function queueKeys(name: string, namespace = ''): QueueKeys {
   };
 }
 
-export function encodeJob({ id, groupId, failures, losses, error, payload, ...routing }: StoredJob): Buffer {
+export function encodeJob({ id, groupId, failures, losses, error, lastError, payload, ...routing }: StoredJob): Buffer {
   const rest = error === undefined ? routing : { error: error.slice(0, ERROR_LENGTH_MAX) };
-  const header = JSON.stringify({ id, failures, losses, ...rest });
+  const fields = { id, failures, losses, ...rest };
+  const header = JSON.stringify(error === undefined && lastError !== undefined ? withError(fields, lastError) : fields);
   return Buffer.concat([Buffer.from(`${groupId === undefined ? header : withGroupId(header, groupId)}\n`), payload]);
+}
+
+/** Cuts the error to the room that the other fields leave, because long lists of consumers can take nearly all of it. */
+function withError(fields: object, error: string): object {
+  const room = Math.max(0, HEADER_BYTES_MAX - Buffer.byteLength(JSON.stringify(fields)));
+  return { ...fields, lastError: error.slice(0, Math.min(ERROR_LENGTH_MAX, room / ESCAPE_BYTES)) };
 }
 
 /** Returns undefined if the value is not a job. */
@@ -134,8 +172,19 @@ export function tryDecodeJob(bytes: Buffer): StoredJob | undefined {
 
 /** Decodes the first line of a job. */
 export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | undefined {
-  const { id, failures, losses, error, failedOn, rejectedBy, deferrals, unreadableMs, stopErrors } =
-    parseJsonObject(line);
+  const {
+    id,
+    failures,
+    losses,
+    error,
+    failedOn,
+    rejectedBy,
+    deferrals,
+    unreadableMs,
+    stopErrors,
+    lastError,
+    blockedAt,
+  } = parseJsonObject(line);
   if (!isName(id) || typeof failures !== 'number' || typeof losses !== 'number') return undefined;
   return {
     id,
@@ -147,6 +196,8 @@ export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | unde
     deferrals: decodeCount(deferrals),
     unreadableMs: decodeCount(unreadableMs),
     stopErrors: decodeCount(stopErrors),
+    lastError: stringOrUndefined(lastError),
+    blockedAt: decodeCount(blockedAt),
     error: stringOrUndefined(error),
   };
 }

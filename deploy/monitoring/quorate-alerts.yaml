@@ -211,8 +211,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has queues in which a dead letter blocks a group: {{ $value }}."
-          description: "`quoratectl doctor` names the groups and the errors. Retry or discard the blocking jobs."
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has queues in which a dead letter or a failing job blocks a group: {{ $value }}."
+          description: "`quoratectl doctor` names the groups and the errors. Fix the cause, then retry or discard the blocking jobs."
       - alert: QuorateQueueWithoutConsumer
         expr: max by (namespace, job) (quorate_work_stuck{problem="no-consumer"}) > 0
         for: 5m

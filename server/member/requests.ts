@@ -22,6 +22,7 @@ import { LIMITS } from '../node/limits.ts';
 import type { ProposalWaiter } from '../node/propose/proposals.ts';
 import type { RaftNode } from '../node/raft-node.ts';
 import { assertOwnerRoom } from './owner-limits.ts';
+import { limitBlockedGroups } from './work/blocked-groups.ts';
 
 export type Maybe<T> = T | Promise<T>;
 
@@ -104,11 +105,13 @@ export class Requests {
 
   #propose<T>({ command, stamp, options }: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const { caller = NOBODY } = options ?? {};
-    const waiter = new ResultWaiter(this, this.deadline(options), caller, answer);
+    const limited = command.kind === 'txn' ? limitBlockedGroups(this.#node.machine.keyIndex, command) : undefined;
+    const errorOf = (refusal: Refusal): QuorateError => this.#applyError(limited?.explain(refusal) ?? refusal, caller);
+    const waiter = new ResultWaiter(this, this.deadline(options), errorOf, answer);
     try {
       if (command.kind === 'txn') this.assertTxnCost(command);
       assertOwnerRoom(this.#node, command, caller, stamp);
-      const { abandon } = this.#node.propose(command, waiter.deadline, waiter, { stamp, caller });
+      const { abandon } = this.#node.propose(limited?.command ?? command, waiter.deadline, waiter, { stamp, caller });
       return { answer: waiter.promise, abandon };
     } catch (error) {
       return { answer: Promise.reject(error), abandon: () => undefined };
@@ -144,7 +147,7 @@ export class Requests {
   }
 
   /** Returns the error for a write that was refused when it was applied. */
-  applyError(refusal: Refusal, caller: Caller): QuorateError {
+  #applyError(refusal: Refusal, caller: Caller): QuorateError {
     if (refusal.code !== 'PERMISSION_DENIED') return outcomeToError(refusal);
     return new QuorateError(refusal.code, describeLateDenial(this.#node.machine.auth, caller));
   }
@@ -230,14 +233,19 @@ export class Requests {
 class ResultWaiter<T> implements ProposalWaiter {
   readonly deadline: number;
   readonly #requests: Requests;
-  readonly #caller: Caller;
+  readonly #errorOf: (refusal: Refusal) => QuorateError;
   readonly #answer: (applied: Applied) => Maybe<T>;
   readonly #answered = Promise.withResolvers<T>();
 
-  constructor(requests: Requests, deadline: number, caller: Caller, answer: (applied: Applied) => Maybe<T>) {
+  constructor(
+    requests: Requests,
+    deadline: number,
+    errorOf: (refusal: Refusal) => QuorateError,
+    answer: (applied: Applied) => Maybe<T>,
+  ) {
     this.#requests = requests;
     this.deadline = deadline;
-    this.#caller = caller;
+    this.#errorOf = errorOf;
     this.#answer = answer;
   }
 
@@ -248,7 +256,7 @@ class ResultWaiter<T> implements ProposalWaiter {
   applied(applied: Applied): void {
     const { resolve, reject } = this.#answered;
     settle(resolve, reject, () => {
-      if (!applied.outcome.ok) throw this.#requests.applyError(applied.outcome, this.#caller);
+      if (!applied.outcome.ok) throw this.#errorOf(applied.outcome);
       return this.#requests.within(this.deadline, 'OUTCOME_UNKNOWN', this.#answer(applied));
     });
   }

@@ -1,5 +1,12 @@
 /** Builds the transaction operations that add, move and claim the jobs of a queue. */
-import { encodeJob, formatDueTime, queueKeys, type QueueKeys, type StoredJob } from '../../../common/recipes/queue.ts';
+import {
+  encodeJob,
+  formatDueTime,
+  queueKeys,
+  type QueueKeys,
+  type StoredJob,
+  storedPlace,
+} from '../../../common/recipes/queue.ts';
 import { traceWork } from '../../api/tracing.ts';
 import { Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
@@ -111,7 +118,7 @@ export class QueueStore {
    * the operation that removes the job. With `skipsDeadLetters`, a dead letter does not block its group.
    */
   move(job: StoredJob, place: string, skipsDeadLetters = false): Op<unknown> {
-    const where = job.error === undefined ? place : `dead/${job.id}/`;
+    const where = storedPlace(job, place);
     const value = encodeJob(job);
     const leavesGroup = skipsDeadLetters && job.error !== undefined && job.groupId !== undefined;
     if (!leavesGroup) return this.write(value, where);

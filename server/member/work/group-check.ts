@@ -1,8 +1,9 @@
-/** Checks the groups of a work queue for dead letters that block them, and for backlogs. */
-import { decodeJobHeader, type QueueKeys } from '../../../common/recipes/queue.ts';
+/** Checks the groups of a work queue for jobs that block them, and for backlogs. */
+import { decodeJobHeader, type QueueKeys, type StoredJob } from '../../../common/recipes/queue.ts';
 import type { ByteString } from '../../lib/bytes.ts';
 import { prefixKeyRange } from '../../state/model/key-range.ts';
 import type { KeyValue } from '../../state/model/result.ts';
+import { blockingJobOf } from './blocked-groups.ts';
 import {
   countUnder,
   keysUnder,
@@ -24,11 +25,15 @@ const BACKLOG = { jobs: 1_000, ms: 60_000 } as const;
 /** Yields to the event loop if necessary. Resolves with false if the check must end. */
 export type Pause = () => Promise<boolean>;
 
+type JobHeader = Omit<StoredJob, 'payload'>;
+
 interface Group {
   readonly id: ByteString;
   /** The number of jobs behind the head. */
   readonly waiting: number;
   readonly ageMs: number;
+  /** The job that blocks the group. */
+  readonly blocker?: JobHeader | undefined;
 }
 
 export async function checkGroups(state: WorkState, keys: QueueKeys, pause: Pause): Promise<readonly Problem[]> {
@@ -36,7 +41,6 @@ export async function checkGroups(state: WorkState, keys: QueueKeys, pause: Paus
 }
 
 async function blockedGroups(state: WorkState, keys: QueueKeys, pause: Pause): Promise<readonly Problem[]> {
-  if (countUnder(state, keys.dead) === 0) return [];
   const { keyIndex } = state.machine;
   const blocked: Group[] = [];
   const range = prefixKeyRange(keys.heads);
@@ -45,16 +49,19 @@ async function blockedGroups(state: WorkState, keys: QueueKeys, pause: Pause): P
     let left = SLICE_GROUPS;
     keyIndex.everyLive({ ...range, key: from }, ({ key }) => {
       const id = key.slice(keys.heads.length);
-      const head = deadHeadOf(state, keys, id);
-      if (head !== undefined)
-        blocked.push({ id, waiting: countUnder(state, `${keys.waiting}${id}/`), ageMs: state.ageOf(head.modRevision) });
+      const head = blockingJobOf(keyIndex, keys.prefix, id);
+      if (head !== undefined) {
+        const blocker = decodeJobHeader(recordOf(head));
+        const ageMs = state.ageOf(blocker?.blockedAt ?? head.modRevision);
+        blocked.push({ id, waiting: countUnder(state, `${keys.waiting}${id}/`), ageMs, blocker });
+      }
       from = `${key}\0`;
       return (left -= 1) > 0;
     });
     if (left > 0 || !(await pause())) break;
   }
   if (blocked.length === 0) return [];
-  return [{ code: 'groups-blocked', count: blocked.length, ...summaryOf(state, keys, blocked) }];
+  return [{ code: 'groups-blocked', count: blocked.length, ...summaryOf(blocked) }];
 }
 
 /** A blocked group is omitted, because it has its own problem. */
@@ -71,14 +78,15 @@ async function backlogs(state: WorkState, keys: QueueKeys, pause: Pause): Promis
       if (first === undefined) continue;
       const id = path.slice(keys.waiting.length, -1);
       const ageMs = state.ageOf(first.modRevision);
-      if (ageMs >= BACKLOG.ms && deadHeadOf(state, keys, id) === undefined) deep.push({ id, waiting, ageMs });
+      const isBlocked = blockingJobOf(state.machine.keyIndex, keys.prefix, id) !== undefined;
+      if (ageMs >= BACKLOG.ms && !isBlocked) deep.push({ id, waiting, ageMs });
     }
     if (next === undefined || !(await pause())) break;
     fromKey = next;
   }
   if (deep.length === 0) return [];
   const count = deep.reduce((sum, { waiting }) => sum + waiting, 0);
-  return [{ code: 'group-backlog', count, ...summaryOf(state, keys, deep) }];
+  return [{ code: 'group-backlog', count, ...summaryOf(deep) }];
 }
 
 /** Returns the dead letter that blocks a group, if there is one. */
@@ -92,13 +100,13 @@ export function deadHeadOf(
 }
 
 /** Names the deepest groups first. */
-function summaryOf(state: WorkState, keys: QueueKeys, groups: readonly Group[]): Pick<Problem, 'ageMs' | 'items'> {
+function summaryOf(groups: readonly Group[]): Pick<Problem, 'ageMs' | 'items'> {
   const named = groups.toSorted((a, b) => b.waiting - a.waiting).slice(0, NAMED_GROUPS_MAX);
-  const items = named.map(({ id }): ProblemItem => {
-    const { failures = 0, losses = 0, error } = decodeJobHeader(recordOf(deadHeadOf(state, keys, id))) ?? {};
+  const items = named.map(({ id, blocker }): ProblemItem => {
+    const { failures = 0, losses = 0, error, lastError } = blocker ?? {};
     // Another program can store any number, and the response has an unsigned integer.
     const attempts = Math.max(0, Math.floor(failures + losses)) || 0;
-    return { item: id, failures: attempts, client: '', error: shortened(error) ?? '' };
+    return { item: id, failures: attempts, client: '', error: shortened(error ?? lastError) ?? '' };
   });
   return { ageMs: groups.reduce((most, { ageMs }) => Math.max(most, ageMs), 0), items };
 }

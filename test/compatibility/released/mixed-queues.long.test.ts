@@ -1,7 +1,14 @@
 /** Batches, groups, limits and schedules of queues beside the members and the SDK of the previous release. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, type Job, type ProcessOptions, type Queue } from '../../../client/index.ts';
+import {
+  type Client,
+  connect,
+  type Job,
+  type ProcessOptions,
+  type Queue,
+  RetryAfterError,
+} from '../../../client/index.ts';
 import { silentLogger } from '../../../client/lib/logger.ts';
 import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.ts';
 import { quorateMain, requirePeer, useMembers } from '../../harness/etcd.ts';
@@ -200,6 +207,22 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       await untilEmpty(current);
       expect(runs).toEqual(['acme a1', 'acme a2', 'acme a3', 'acme b1']);
       expect((await client.kv.list({ prefix: 'queue/upkeep/heads/' })).entries).toEqual([]);
+    });
+
+    it('a consumer of the old SDK runs a failing head before the rest of its group', async () => {
+      const { client, current, old } = await queueWith('failing', 'a', 'b');
+      const runs: string[] = [];
+      const run = ({ value, attempt }: Job<string>): void => {
+        runs.push(`${value}${attempt}`);
+        if (value === 'a' && attempt <= 5) throw new RetryAfterError(attempt === 5 ? 2_000 : 0);
+      };
+      const stop = await consume(current, run, { backoff: 0 });
+      const headKey = async () => (await client.kv.get('queue/failing/heads/acme'))?.text();
+      await expect.poll(headKey, PATIENT).toContain('/failing/');
+      await stop();
+      await consume(old, run, { concurrency: 2 });
+      await untilEmpty(current);
+      expect(runs).toEqual(['a1', 'a2', 'a3', 'a4', 'a5', 'a6', 'b1']);
     });
 
     it('release and retryDeadLetter of the old SDK keep a job at the head of its group', async () => {

@@ -442,7 +442,7 @@ export interface StuckWork {
    *   run-interrupted     since the last success, `count` runs of a schedule were interrupted or lost, and not repeated
    *   dead-letters        a queue has `count` dead letters
    *   no-consumer         `count` jobs could run, but their queue has no consumer that can get them
-   *   groups-blocked      dead letters block `count` groups of a queue
+   *   groups-blocked      dead letters or failing jobs block `count` groups of a queue
    *   group-backlog       `count` jobs wait in deep groups of a queue
    *   queue-schedules-overdue  `count` schedules of a queue add no job. The error of each item is the reason
    *   feed-stalled        changes wait for a feed whose cursor does not advance
