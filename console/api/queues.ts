@@ -20,6 +20,7 @@ import {
   readGroup,
   readJobSource,
   readQueueDetails,
+  REPAIRABLE,
   repairDeadLetters,
   type Scope,
   withRecipe,
@@ -89,7 +90,7 @@ export const queue: View = (request) =>
     return {
       ...screen,
       ...(groups.count > MANY_GROUPS.count && { refreshMs: MANY_GROUPS.refreshMs }),
-      actions: dead === 0 ? [] : bulkActions(request, dead),
+      actions: queueActions(request, dead, groups.blockedCount),
       blocks: [
         facts({
           Active: active,
@@ -150,7 +151,7 @@ async function groupScreen(
       Job: (job) => jobLink(request, job.id, group),
       State: stateCell,
       Age: ({ ageMs }) => duration(ageMs),
-      Reason: ({ reason }) => reason,
+      Reason: ({ reason, lastError }) => lastError ?? reason,
       Payload: payloadCell,
       Actions: (job) => buttons(...jobActions(request, job)),
     },
@@ -193,7 +194,7 @@ function groupColumn(request: Request, rows: readonly Grouped[]): Record<string,
 }
 
 function stateCell(job: JobInfo): Cell {
-  if (job.blocksGroup) return state('warning', 'dead, and blocks its group');
+  if (job.blocksGroup) return state('warning', `${job.state}, and blocks its group`);
   return job.isClaimedAhead ? 'claimed ahead: may not have started' : job.state;
 }
 
@@ -223,6 +224,7 @@ function jobBlocks(request: Request, job: JobInfo): readonly Block[] {
       Attempt: job.attempt,
       Consumer: consumerCell(job),
       [job.state === 'dead' ? 'Error' : 'Reason']: job.state === 'active' ? undefined : job.reason,
+      'Last error': job.lastError,
       Due: dueCell(job),
       Rerun: rerunCell(job),
       Actions: actions.length === 0 ? undefined : buttons(...actions),
@@ -243,9 +245,10 @@ function groupTables(request: Request, { groups }: QueueDetails): readonly Block
     empty: 'No group is blocked.',
     columns: {
       ...shared,
-      'Dead letter': ({ head }) => head && jobLink(request, head.id, head.group),
+      Job: ({ head }) => head && jobLink(request, head.id, head.group),
       Age: ({ head }) => duration(head?.ageMs),
-      Error: ({ head }) => head?.reason,
+      'Next attempt': ({ head }) => head && (head.state === 'dead' ? 'none' : (dueCell(head) ?? head.state)),
+      Error: ({ head }) => head?.lastError ?? head?.reason,
       Actions: ({ name, head }) =>
         buttons(...(head ? jobActions(request, head) : []), cancelGroupAction(request, name)),
     },
@@ -353,7 +356,10 @@ function argsOf(request: Request, more: Action['args']): Action['args'] {
   return { name: request.text('name'), namespace: request.cluster.namespace, ...more };
 }
 
-function jobActions(request: Request, job: Pick<JobInfo, 'id' | 'state'> & Grouped): readonly Action[] {
+function jobActions(
+  request: Request,
+  job: Pick<JobInfo, 'id' | 'state'> & Partial<Pick<JobInfo, 'blocksGroup' | 'group'>>,
+): readonly Action[] {
   if (job.id === undefined) return [];
   const action = (name: string, label: string, consequence: string): Action => ({
     name,
@@ -362,17 +368,16 @@ function jobActions(request: Request, job: Pick<JobInfo, 'id' | 'state'> & Group
     question: `${label} the job ${job.id}?`,
     args: argsOf(request, { job: job.id ?? '' }),
   });
-  if (job.state === 'active') {
-    const consequence = 'The attempt is fenced and does not count. The job returns to the front of the queue.';
-    return [action('release-job', 'Release', consequence)];
-  }
-  if (job.state !== 'dead') return [];
   const ifBlocking = (effect: string): string => (job.group === undefined ? '' : ` If it blocks its group, ${effect}.`);
-  const retried = 'The job goes to the end of the queue, with all its attempts restored.';
-  const discarded = 'The job and its payload are deleted.';
+  const released = 'The attempt is fenced and does not count. The job returns to the front of the queue.';
+  const retried = `The job goes to the end of the queue, with all its attempts restored.${ifBlocking("it runs before the group's other jobs")}`;
+  const discarded = `The job and its payload are deleted.${ifBlocking('the group continues without it')}`;
+  const hasFailed = job.state === 'dead' || job.blocksGroup === true;
+  const isResting = job.state === 'dead' || job.state === 'delayed';
   return [
-    action('retry-dead-letter', 'Retry', retried + ifBlocking("it runs before the group's other jobs")),
-    action('discard-dead-letter', 'Discard', discarded + ifBlocking('the group continues without it')),
+    ...(job.state === 'active' ? [action('release-job', 'Release', released)] : []),
+    ...(hasFailed && isResting ? [action('retry-dead-letter', 'Retry', retried)] : []),
+    ...(hasFailed ? [action('discard-dead-letter', 'Discard', discarded)] : []),
   ];
 }
 
@@ -387,29 +392,40 @@ function cancelGroupAction(request: Request, group: string): Action {
   };
 }
 
+function queueActions(request: Request, dead: number, blockedGroups: number): readonly Action[] {
+  if (dead > 0) return bulkActions(request, dead);
+  return blockedGroups > 0 ? [retryAllAction(request, 'the jobs that block a group', blockedGroups)] : [];
+}
+
 /** Returns the actions on all dead letters, or on those with one `error`. `count` is undefined if it is unknown. */
 function bulkActions(request: Request, count: number | undefined, error?: string): readonly Action[] {
-  const args = argsOf(request, error === undefined ? {} : { error });
   const letters = count === undefined ? 'the dead letters' : pluralize(count, 'dead letter');
   const which = error === undefined ? letters : `${letters} with this error`;
-  const limit = (count ?? Infinity) > REPAIRS_MAX ? ` One action handles at most ${REPAIRS_MAX}.` : '';
   return [
-    {
-      name: 'retry-dead-letters',
-      label: 'Retry all',
-      args,
-      question: `Retry ${which}?`,
-      consequence: `The jobs go to the end of the queue, with all their attempts restored.${limit}`,
-    },
+    retryAllAction(request, which, count, error),
     {
       name: 'discard-dead-letters',
       label: 'Discard all',
-      args,
+      args: argsOf(request, error === undefined ? {} : { error }),
       question: `Discard ${which}?`,
-      consequence: `The jobs and their payloads are deleted.${limit}`,
+      consequence: `The jobs and their payloads are deleted.${limitNote(count)}`,
       typed: request.text('name'),
     },
   ];
+}
+
+function retryAllAction(request: Request, which: string, count: number | undefined, error?: string): Action {
+  return {
+    name: 'retry-dead-letters',
+    label: 'Retry all',
+    args: argsOf(request, error === undefined ? {} : { error }),
+    question: `Retry ${which}?`,
+    consequence: `The jobs go to the end of the queue, with all their attempts restored. This includes failing jobs that block a group.${limitNote(count)}`,
+  };
+}
+
+function limitNote(count = Infinity): string {
+  return count > REPAIRS_MAX ? ` One action handles at most ${REPAIRS_MAX}.` : '';
 }
 
 function repairOne(repair: DeadLetterRepair, outcome: string): Act {
@@ -417,7 +433,7 @@ function repairOne(repair: DeadLetterRepair, outcome: string): Act {
     withRecipe(request.cluster, queues, request.required('name'), async ({ name }, scope) => {
       const id = request.required('job');
       const { count } = await repairDeadLetters(scope, name, repair, { id });
-      if (count === 0) throw new Failure('notFound', `the queue has no dead letter ${JSON.stringify(id)}`);
+      if (count === 0) throw new Failure('notFound', `the queue has no ${REPAIRABLE[repair]} ${JSON.stringify(id)}`);
       return { done: `The job ${id} ${outcome}.` };
     });
 }
@@ -428,7 +444,7 @@ function repairAll(repair: DeadLetterRepair, verb: string): Act {
       const selection = { error: request.params['error'], limit: REPAIRS_MAX };
       const { count, skipped } = await repairDeadLetters(scope, name, repair, selection);
       const rest = count + skipped < REPAIRS_MAX ? '' : ' That is the limit of one action: repeat it for the rest.';
-      return { done: `${verb} ${pluralize(count, 'dead letter')}.${rest}` };
+      return { done: `${verb} ${pluralize(count, 'job')}.${rest}` };
     });
 }
 

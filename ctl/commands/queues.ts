@@ -16,6 +16,7 @@ import {
   queues,
   readDeadLetters,
   readQueueDetails,
+  REPAIRABLE,
   removeQueue,
   repairDeadLetters,
 } from '../inspect/queues.ts';
@@ -86,9 +87,10 @@ const errorColumns: readonly Column<ErrorGroup>[] = [
 const blockedColumns: readonly Column<GroupInfo>[] = [
   { title: 'BLOCKED GROUP', of: ({ name }) => name },
   { title: 'WAITING', of: ({ waiting }) => waiting },
-  { title: 'DEAD LETTER', of: ({ head }) => head && idOf(head) },
+  { title: 'JOB', of: ({ head }) => head && idOf(head) },
   { title: 'AGE', of: ({ head }) => head && ageOf(head) },
-  { title: 'ERROR', of: ({ head }) => head?.reason },
+  optional('NEXT ATTEMPT', ({ head }) => (head?.state === 'dead' ? undefined : (head?.dueAt ?? head?.state))),
+  { title: 'ERROR', of: ({ head }) => head?.lastError ?? head?.reason },
 ];
 
 const deepestColumns: readonly Column<GroupInfo>[] = [
@@ -112,6 +114,7 @@ function jobFacts(job: JobInfo): string {
     ['consumer', job.consumer],
     ['lease', job.lease],
     [job.state === 'dead' ? 'error' : 'reason', job.reason],
+    ['last error', job.lastError],
     ['note', job.blocksGroup ? 'blocks its group' : aheadNote(job)],
     ['due', job.dueAt],
     ['rerun', job.hasRerun ? 'pending' : undefined],
@@ -207,9 +210,9 @@ export const discard: Command = repairCommand('deleteDeadLetter', 'discarded');
 
 function repairCommand(repair: DeadLetterRepair, verb: string): Command {
   const command = namedCommand(queues, async ({ name }, scope, { args: [, id], opts, output, signal }) => {
-    let done = '0 dead letters';
+    let done = '0 jobs';
     const onProgress = (count: number): void => {
-      output.progress(`${verb} ${(done = pluralize(count, 'dead letter'))}`);
+      output.progress(`${verb} ${(done = pluralize(count, 'job'))}`);
       if (id === undefined) signal.throwIfAborted();
     };
     const repaired = repairDeadLetters(scope, name, repair, { id, error: opts.text('error') }, onProgress);
@@ -218,11 +221,14 @@ function repairCommand(repair: DeadLetterRepair, verb: string): Command {
       throw error;
     });
     if (id !== undefined && count === 0) {
-      throw new Failure('notFound', `the queue ${JSON.stringify(name)} has no dead letter ${JSON.stringify(id)}`);
+      throw new Failure(
+        'notFound',
+        `the queue ${JSON.stringify(name)} has no ${REPAIRABLE[repair]} ${JSON.stringify(id)}`,
+      );
     }
     const rest = skipped === 0 ? '' : `, and skipped ${skipped} that changed meanwhile or that another program wrote`;
     return doneView(
-      oneLine(`${verb} ${pluralize(count, 'dead letter')} of ${name}${rest}`),
+      oneLine(`${verb} ${pluralize(count, 'job')} of ${name}${rest}`),
       { [verb]: count, skipped },
       `${count}`,
     );

@@ -62,6 +62,7 @@ export {
   queues,
   readDeadLetters,
   readQueueDetails,
+  REPAIRABLE,
   repairDeadLetters,
 } from './queues.ts';
 export { prefixRange, singleKey } from './ranges.ts';

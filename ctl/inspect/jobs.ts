@@ -7,6 +7,7 @@ import {
   ERROR_LENGTH_MAX,
   FIRST_AHEAD_SLOT,
   groupIdOfReady,
+  isFailingHead,
   type JobState,
   queueKeys,
   slotOf,
@@ -47,8 +48,10 @@ export interface JobInfo {
   readonly id: string | undefined;
   readonly state: JobPlace;
   readonly group: string | undefined;
-  /** Set for a dead letter that is the head of its group. */
+  /** Set for a dead letter that is the head of its group, and for a head that keeps failing. */
   readonly blocksGroup: true | undefined;
+  /** The newest error of a head that keeps failing. */
+  readonly lastError: string | undefined;
   /** Set for an active job beyond its consumer's `concurrency`. The job may not have started. */
   readonly isClaimedAhead: true | undefined;
   /** The number of the running or next attempt. For a dead letter, that of the last one. */
@@ -300,7 +303,8 @@ async function describeJobs(
       id: job?.id,
       state,
       group: job?.groupId === undefined ? undefined : groupOfId(job.groupId),
-      blocksGroup: (state === 'dead' && headKey === fullKey) || undefined,
+      blocksGroup: (state === 'dead' ? headKey === fullKey : job && isFailingHead(job)) || undefined,
+      lastError: job?.lastError,
       isClaimedAhead: (state === 'active' && slotOf(fullKey) >= FIRST_AHEAD_SLOT) || undefined,
       attempt: job && job.failures + job.losses + Number(state !== 'dead'),
       token,

@@ -1,7 +1,7 @@
 /** Reads the groups of a work queue. It lists their keys and counts their jobs in the member's index. */
 import type { QueueStats } from '../../client/index.ts';
-import { groupOfId } from '../../common/recipes/queue-groups.ts';
-import { queueKeys } from '../../common/recipes/queue.ts';
+import { groupIdOf, groupOfId } from '../../common/recipes/queue-groups.ts';
+import { isBlockingKey, queueKeys, tryDecodeJob } from '../../common/recipes/queue.ts';
 import { Failure } from '../core/failure.ts';
 import {
   checkedGroupId,
@@ -11,6 +11,7 @@ import {
   type JobSource,
   queueOf,
   readJobs,
+  readKey,
   readRestingHead,
 } from './jobs.ts';
 import { listDir, type Listing } from './key-tree.ts';
@@ -22,14 +23,14 @@ export interface GroupInfo {
   readonly name: string;
   /** The number of jobs behind the group's head. */
   readonly waiting: number;
-  /** The head, if it is a dead letter or waits for a retry. */
+  /** The head, if it blocks the group or waits for a retry. */
   readonly head: JobInfo | undefined;
 }
 
 export interface QueueGroups {
   /** The number of groups that have a head. */
   readonly count: number;
-  /** The number of groups whose head is a dead letter. */
+  /** The number of groups whose head is a dead letter or keeps failing. */
   readonly blockedCount: number;
   /** The deepest of the blocked groups. */
   readonly blocked: readonly GroupInfo[];
@@ -56,21 +57,31 @@ const WAITING_JOBS_MAX = 10;
 /** The most children that the Keyspace service returns in one response. */
 const PAGE_GROUPS = 1_000;
 
-export async function readGroups(source: JobSource, stats: QueueStats): Promise<QueueGroups> {
+/** A failing head that is ready or active counts only if it is among `listedJobs`, because its group's key does not name it. */
+export async function readGroups(
+  source: JobSource,
+  stats: QueueStats,
+  listedJobs: readonly JobInfo[],
+): Promise<QueueGroups> {
   const { groupCount: count, scope, name } = source;
   if (count === 0) return { count, blockedCount: 0, blocked: [], deepest: [], gap: undefined };
-  const [depths, blockedIds] = await Promise.all([readDepths(source), stats.dead === 0 ? [] : readBlockedIds(source)]);
+  const hasRestingJobs = stats.dead + stats.delayed > 0;
+  const [depths, marks] = await Promise.all([readDepths(source), hasRestingJobs ? readBlockedMarks(scope, name) : []]);
+  const listedHeads = new Map(
+    listedJobs.flatMap((job) => (job.blocksGroup && job.group !== undefined ? [[groupIdOf(job.group), job]] : [])),
+  );
+  const isBlocked = new Set([...marks.map(({ groupId }) => groupId), ...listedHeads.keys()]);
+  const blockedIds = [...isBlocked];
   const describeDeepest = (ids: readonly string[], max: number): Promise<GroupInfo[]> => {
     const deepest = ids.toSorted((a, b) => (depths.get(b) ?? 0) - (depths.get(a) ?? 0)).slice(0, max);
     return Promise.all(
       deepest.map(async (id) => ({
         name: groupOfId(id),
         waiting: depths.get(id) ?? (await countUnder(scope, `${queueKeys(name).waiting}${id}/`)),
-        head: await readRestingHead(source, id),
+        head: (await readRestingHead(source, id)) ?? listedHeads.get(id),
       })),
     );
   };
-  const isBlocked = new Set(blockedIds);
   const otherIds = [...depths.keys()].filter((id) => !isBlocked.has(id));
   const [blocked, deepest] = await Promise.all([
     describeDeepest(blockedIds, BLOCKED_GROUPS_MAX),
@@ -119,11 +130,25 @@ async function readDepths({ scope, name }: JobSource): Promise<ReadonlyMap<strin
   return depths;
 }
 
-async function readBlockedIds({ scope, name }: JobSource): Promise<readonly string[]> {
-  const { prefix, heads, dead } = queueKeys(name);
-  const options = { namespace: scope.namespace, limit: READ_GROUPS_MAX };
-  const { entries } = await readRange(scope.admin, prefixRange(Buffer.from(heads)), options);
+/** Iterates over the failing heads that wait for a retry. */
+export async function* readFailingHeads(
+  scope: Scope,
+  name: string,
+): AsyncGenerator<{ readonly id: string; readonly error: string | undefined }> {
+  for (const { headKey } of await readBlockedMarks(scope, name)) {
+    const entry = headKey.startsWith(queueKeys(name).delayed) ? await readKey(scope, headKey) : undefined;
+    const job = entry && tryDecodeJob(entry.value);
+    if (job !== undefined) yield { id: job.id, error: job.lastError };
+  }
+}
+
+async function readBlockedMarks(
+  { admin, namespace }: Scope,
+  name: string,
+): Promise<readonly Readonly<Record<'groupId' | 'headKey', string>>[]> {
+  const { prefix, heads } = queueKeys(name);
+  const { entries } = await readRange(admin, prefixRange(Buffer.from(heads)), { namespace, limit: READ_GROUPS_MAX });
   return entries
-    .filter(({ value }) => (prefix + value.toString()).startsWith(dead))
-    .map(({ key }) => key.toString().slice(heads.length));
+    .filter(({ value }) => isBlockingKey(value.toString()))
+    .map(({ key, value }) => ({ groupId: key.toString().slice(heads.length), headKey: prefix + value.toString() }));
 }

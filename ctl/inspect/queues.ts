@@ -15,7 +15,7 @@ import {
   readReruns,
 } from './jobs.ts';
 import { readRange } from './keys.ts';
-import { type QueueGroups, readGroups } from './queue-groups.ts';
+import { type QueueGroups, readFailingHeads, readGroups } from './queue-groups.ts';
 import { singleKey } from './ranges.ts';
 import type { Recipe, Scope } from './recipes.ts';
 
@@ -51,6 +51,12 @@ interface DeadLetterSelection {
 
 export type DeadLetterRepair = 'retryDeadLetter' | 'deleteDeadLetter';
 
+/** Names the jobs that each repair accepts. */
+export const REPAIRABLE: Readonly<Record<DeadLetterRepair, string>> = {
+  retryDeadLetter: 'dead letter or delayed blocking job',
+  deleteDeadLetter: 'dead letter or blocking job',
+};
+
 /** A job is read with its payload of up to 256 KiB, so these limits are low. */
 const ACTIVE_JOBS_MAX = 100;
 const WAITING_JOBS_MAX = 10;
@@ -71,12 +77,11 @@ export const queues: Recipe<QueueInfo> = {
 
 export async function readQueueDetails(scope: Scope, info: QueueInfo): Promise<QueueDetails> {
   const source = await readJobSource(scope, info.name);
-  const [active, ready, delayed, waiting, groups, errors, rerunIds] = await Promise.all([
+  const [active, ready, delayed, waiting, errors, rerunIds] = await Promise.all([
     readJobs(source, 'active', ACTIVE_JOBS_MAX),
     readJobs(source, 'ready', WAITING_JOBS_MAX),
     readJobs(source, 'delayed', WAITING_JOBS_MAX),
     readJobs(source, 'waiting', WAITING_JOBS_MAX),
-    readGroups(source, info.stats),
     readErrorGroups(source),
     readReruns(source),
   ]);
@@ -84,7 +89,7 @@ export async function readQueueDetails(scope: Scope, info: QueueInfo): Promise<Q
   return {
     ...info,
     globalConcurrency: source.limit,
-    groups,
+    groups: await readGroups(source, info.stats, listed),
     consumers: source.consumers,
     activeJobs: active.jobs.toSorted((a, b) => a.token - b.token),
     waitingJobs: listed.slice(active.jobs.length),
@@ -111,9 +116,10 @@ export async function readDeadLetters(
 }
 
 /**
- * Retries or deletes the dead letter `id`. Without `id`, it handles up to `limit` of those that exist now and have the
- * `error`, by default all. `skipped` counts the dead letters that were not found under their ID.
- * `onProgress` receives the count after each dead letter, and can throw to stop.
+ * Retries or deletes the dead letter or failing head `id`. Without `id`, it handles up to `limit` of those that exist now
+ * and have the `error`, by default all, but deletes no failing head, which can still succeed. `skipped` counts the jobs
+ * that were not found under their ID.
+ * `onProgress` receives the count after each job, and can throw to stop.
  */
 export async function repairDeadLetters(
   scope: Scope,
@@ -124,9 +130,13 @@ export async function repairDeadLetters(
 ): Promise<{ readonly count: number; readonly skipped: number }> {
   const queue = await queueOf(scope, name);
   const result = { count: 0, skipped: 0 };
+  async function* all(): AsyncGenerator<{ readonly id: string; readonly error: string | undefined }> {
+    yield* queue.deadLetters();
+    if (repair === 'retryDeadLetter') yield* readFailingHeads(scope, name);
+  }
   async function* selected(): AsyncGenerator<string> {
     let left = limit;
-    for await (const letter of id === undefined ? queue.deadLetters() : [{ id, error }]) {
+    for await (const letter of id === undefined ? all() : [{ id, error }]) {
       if (error !== undefined && letter.error?.slice(0, ERROR_LENGTH_MAX) !== error) continue;
       yield letter.id;
       if ((left -= 1) === 0) return;

@@ -8,7 +8,7 @@ import { emptyQueue } from '../grants.ts';
 import { failuresText, type StuckItem, type StuckWork } from '../stuck.ts';
 import { shownKey } from '../work-sets.ts';
 import type { ClusterView } from './cluster-view.ts';
-import { type Finding, shortName, type Subject } from './finding.ts';
+import { type Finding, type FindingItem, shortName, type Subject } from './finding.ts';
 import { errorsText, listOf, quoted } from './item-lists.ts';
 
 const DIRECTORIES = {
@@ -93,8 +93,9 @@ const KINDS: Readonly<Record<string, Kind>> = {
     subject: 'queue',
     describe: ({ name, short, count, age, items }) => ({
       headline: `queue ${short} has ${pluralize(count, 'blocked group')}`,
-      what: `dead letters have blocked ${pluralize(count, 'group')} of the queue ${name} for ${count === 1 ? '' : 'up to '}${age}${errorsText(items.map(quoted), count)}`,
-      effect: 'no job of these groups runs',
+      what: `failed jobs have blocked ${pluralize(count, 'group')} of the queue ${name} for ${count === 1 ? '' : 'up to '}${age}${errorsText(items.map(quoted).map(withSomeError), count)}`,
+      effect:
+        'the other jobs of these groups wait. A job is retried while it has attempts left, but a dead letter is not',
       advice: `${suggest('queues show', [name])} lists the blocking jobs. Fix the cause and run ${suggest('queues retry', [name, 'ID'])}, or skip a job with ${suggest('queues discard', [name, 'ID'])}. To delete all jobs of a group: ${suggest('queues cancel-group', [name, 'GROUP'])}`,
     }),
   },
@@ -254,6 +255,11 @@ function nameOf(kind: (typeof SUBJECTS)[number], { namespace, name, fullName }: 
 function itemNameOf(kind: (typeof SUBJECTS)[number], { name }: StuckItem): string {
   if (kind === 'work-set') return shownKey({ id: name });
   return kind === 'queue' ? groupOfId(name) : name;
+}
+
+/** A consumer of 0.11.0 drops the error of a job that it requeues. */
+function withSomeError(item: FindingItem): FindingItem {
+  return { ...item, error: item.error || 'see the logs of the consumers' };
 }
 
 function failingText(failing: number, invalid: number): string {

@@ -133,6 +133,62 @@ describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
   });
 });
 
+describe.runIf(requirePeer('quorate'))('a group whose head keeps failing', () => {
+  /** Stages the groups `a`, `b` and `c` after four errors each. The fifth occurs after 15 s, and the sixth after 31 s. */
+  async function stageOutage() {
+    const member = await startTimedMember();
+    const queue = (await member.client('sender')).queue('hooks', { value });
+    for (const id of ['a0', 'a1', 'b0', 'c0']) await queue.add(id, { id, group: id.charAt(0) });
+    const dependency = { call: (id: string): unknown => Promise.reject(new Error(`${id} was refused`)) };
+    inBackground(queue.process(({ id }) => dependency.call(id)));
+    await member.clock.advance(10_000);
+    return { ...member, queue, dependency };
+  }
+
+  it('is reported with its error from the fifth error, whether its job is delayed, ready or active', async () => {
+    const { clock, dependency, ctl, json, screen, findings, metrics } = await stageOutage();
+    expect([await findings(), (await json('queues', 'show', name)).groups.blockedCount]).toEqual([[], 0]);
+    for (const states of [
+      ['delayed', 'delayed', 'delayed'],
+      ['active', 'ready', 'ready'],
+    ]) {
+      await clock.advance(15_000);
+      dependency.call = hang;
+      expect(await findings()).toMatchObject([
+        { code: 'groups-blocked', what: expect.stringContaining('"a": a0 was refused; "b": b0 was refused') },
+      ]);
+      expect(await metrics()).toContain('quorate_work_stuck_items{problem="groups-blocked"} 3');
+      const blocked = states.map((state) => ({ head: { state, blocksGroup: true } }));
+      expect((await json('queues', 'show', name)).groups).toMatchObject({ blockedCount: 3, blocked, deepest: [] });
+      expect((await ctl('queues', 'show', name)).output).toMatch(/NEXT ATTEMPT +ERROR\na +1 +a0 .* a0 was refused/);
+      const table = JSON.stringify(tablesOf(await screen('queue', { name }))[0]);
+      expect(table).toMatch(/Blocked groups.*a0 was refused.*discard-dead-letter/);
+      expect(table.includes('retry-dead-letter')).toBe(states[0] === 'delayed');
+    }
+  });
+
+  it('is reported with the time since its fifth error', async () => {
+    const { clock, findings } = await stageOutage();
+    await clock.advance(600_000);
+    expect(await findings()).toMatchObject([{ what: expect.stringMatching(/for up to 9m/) }]);
+  });
+
+  it('continues after its job is retried or discarded, but survives discard --all', async () => {
+    const { clock, queue, dependency, json, call, screen, findings } = await stageOutage();
+    await clock.advance(10_000);
+    const done: string[] = [];
+    dependency.call = (id) => done.push(id);
+    expect(await json('queues', 'discard', name, '--all')).toEqual({ discarded: 0, skipped: 0 });
+    expect(await screen('queue', { name })).toMatchObject({ actions: [{ name: 'retry-dead-letters' }] });
+    expect(await json('queues', 'discard', name, 'a0')).toEqual({ discarded: 1, skipped: 0 });
+    expect((await call('action/retry-dead-letter', { name, job: 'b0' })).status).toBe(200);
+    expect(await json('queues', 'retry', name, '--all', '--error', 'other')).toEqual({ retried: 0, skipped: 0 });
+    expect(await json('queues', 'retry', name, '--all')).toEqual({ retried: 1, skipped: 0 });
+    await clock.advance(100);
+    expect([done, await findings(), (await queue.stats()).delayed]).toEqual([['a1', 'b0', 'c0'], [], 0]);
+  });
+});
+
 it.runIf(requirePeer('quorate'))(
   'a job that is claimed ahead is marked, and adds nothing to the concurrency',
   async () => {

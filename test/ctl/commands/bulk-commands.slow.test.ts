@@ -172,7 +172,7 @@ describe('the commands for dead letters', () => {
     });
     const { code, errors } = await ctl('queues discard mail --all');
     expect([code, (await queue().stats()).dead]).toEqual([1, COUNT - 5]);
-    expect(errors).toContain('discarded at least 5 dead letters');
+    expect(errors).toContain('discarded at least 5 jobs');
   });
 
   it('queues discard --all stops at SIGINT, and reports its count', async () => {
@@ -181,7 +181,7 @@ describe('the commands for dead letters', () => {
     const { code, errors } = await ctl('queues discard mail --all', { interrupt: interrupt.promise });
     const { dead } = await queue().stats();
     expect([code, dead > 0]).toEqual([130, true]);
-    expect(errors).toContain(`discarded at least ${COUNT - dead} dead letter`);
+    expect(errors).toContain(`discarded at least ${COUNT - dead} job`);
   });
 });
 
