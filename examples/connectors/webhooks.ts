@@ -6,6 +6,6 @@ type Send = (tenant: string, body: string) => Promise<unknown>;
 
 export function startWebhooks(client: Client, deliver: (job: Job<string>) => Promise<void>): Send {
   const webhooks = client.queue('webhooks', { value: z.string() });
-  void webhooks.process(deliver, { concurrency: 5, globalConcurrency: 5, attempts: 20, jobTimeout: 30_000 });
+  void webhooks.process(deliver, { concurrency: 5, globalConcurrency: 5, jobTimeout: 30_000 });
   return (tenant, body) => webhooks.add(body, { group: tenant });
 }

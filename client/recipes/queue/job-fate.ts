@@ -36,6 +36,8 @@ export type Fate =
   | { readonly kind: 'retry'; readonly job: StoredJob; readonly delayMs: number };
 
 const ATTEMPTS = 5;
+/** Giving up frees nothing if the dead letter blocks its group. With the default backoff, these last nearly four days. */
+const BLOCKING_ATTEMPTS = 100;
 const BACKOFF_MS_MAX = 3_600_000;
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
 const LOSSES_MAX = 10;
@@ -69,8 +71,8 @@ export function fateOfJob(job: StoredJob, setback: Setback, rules: FateRules): F
 }
 
 /** Returns how often `job` may throw. */
-export function attemptsOf(_job: StoredJob, rules: FateRules): number {
-  return rules.attempts ?? ATTEMPTS;
+export function attemptsOf(job: StoredJob, rules: FateRules): number {
+  return rules.attempts ?? (wouldBlockGroup(job, rules) ? BLOCKING_ATTEMPTS : ATTEMPTS);
 }
 
 /** Whether `job` would block its group as a dead letter. */

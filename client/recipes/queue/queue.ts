@@ -71,7 +71,7 @@ export interface ProcessOptions extends WorkerOptions {
   readonly globalConcurrency?: number;
   /** Lets a group continue after a dead letter, which otherwise blocks it until it is retried or deleted. Default: false. */
   readonly skipDeadLetters?: boolean;
-  /** How often a job may throw before it becomes a dead letter. Default: 5. */
+  /** How often a job may throw before it becomes a dead letter. Default: 5, or 100 if that would block its group. */
   readonly attempts?: number;
   /** The milliseconds before the first retry. Each further retry waits twice as long, up to an hour. Default: 1,000. */
   readonly backoff?: number;

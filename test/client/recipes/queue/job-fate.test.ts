@@ -23,6 +23,17 @@ const ROWS: Row[] = [
   ['a first error', {}, ERROR, 1_000, { failures: 1, failedOn: ['me'] }],
   ['a fourth error', { failures: 3, failedOn: ['me', 'b'] }, ERROR, 8_000, { failures: 4, failedOn: ['b', 'me'] }],
   ['a fifth error', { failures: 4 }, ERROR, 'dead', { failures: 5, error: 'no' }],
+  ['a 99th error in a group', { groupId: 'g', failures: 98 }, ERROR, 3_600_000, { failures: 99, failedOn: ['me'] }],
+  ['a 100th error in a group', { groupId: 'g', failures: 99 }, ERROR, 'dead', { failures: 100, error: 'no' }],
+  ['the only attempt in a group', { groupId: 'g' }, ERROR, 'dead', { failures: 1, error: 'no' }, { attempts: 1 }],
+  [
+    'a fifth error in a group that skips dead letters',
+    { groupId: 'g', failures: 4 },
+    ERROR,
+    'dead',
+    { failures: 5, error: 'no' },
+    { skipDeadLetters: true },
+  ],
   ['the only attempt', {}, ERROR, 'dead', { failures: 1, error: 'no' }, { attempts: 1 }],
   ['a late error', { failures: 40 }, ERROR, 3_600_000, { failures: 41, failedOn: ['me'] }, { attempts: 50 }],
   ['an error without backoff', {}, ERROR, 0, { failures: 1, failedOn: ['me'] }, { backoff: 0 }],
@@ -51,4 +62,11 @@ it.each(ROWS)('decides the fate of a job after %s', (...[, fields, setback, fate
   const job = { ...JOB, ...fields };
   const expected = typeof fate === 'number' ? { kind: 'retry', delayMs: fate } : { kind: fate };
   expect(fateOfJob(job, setback, { ...RULES, ...rules })).toEqual({ ...expected, job: { ...job, ...changes } });
+});
+
+it('retries a job of a group for nearly four days with default options', () => {
+  let waitedMs = 0;
+  let fate = fateOfJob({ ...JOB, groupId: 'g' }, ERROR, RULES);
+  for (; fate.kind === 'retry'; fate = fateOfJob(fate.job, ERROR, RULES)) waitedMs += fate.delayMs;
+  expect(waitedMs / 86_400_000).toBeCloseTo(3.7, 1);
 });
