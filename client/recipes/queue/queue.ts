@@ -55,7 +55,7 @@ export interface JobOptions {
   readonly delay?: number;
   /**
    * If the queue has a job with this `id`, the new job runs after it instead of being dropped. Only the newest such job
-   * is kept, and it replaces a dead letter. Needs `id`, and excludes `delay`. Default: false.
+   * is kept, and it replaces a dead letter. Needs `id`, and excludes `delay` and `group`. Default: false.
    */
   readonly rerun?: boolean;
 }
@@ -415,6 +415,10 @@ export class Queue<Input, Output = Input> {
     if (options.id !== undefined) checkName('the ID of a job', id);
     const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
     checkInteger('delay', delay, 0, DELAY_MS_MAX);
+    if (rerun && groupId !== undefined)
+      throw invalidArgument(
+        `rerun would break the order of the group ${JSON.stringify(options.group)}: remove both id and rerun`,
+      );
     if (rerun && (options.id === undefined || delay > 0))
       throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
     const { payload, bytes } = await this.#encode(job, groupId);

@@ -5,6 +5,7 @@ import { queueKeys } from '../../../../common/recipes/queue.ts';
 import type { TestClusterOptions } from '../../../../testing/index.ts';
 import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.ts';
 import { changeAlarm, countCommands } from '../../fixture-internals.ts';
+import { groupedRerunOp } from './grouped-rerun.ts';
 
 const PREFIX = queueKeys('jobs').prefix;
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
@@ -267,12 +268,15 @@ describe('a dead letter of a group', () => {
     ]);
   });
 
-  it('is replaced at the head of its group by a rerun', async () => {
-    const { cluster, queue, add, consume, started, storedKeys } = await start();
+  it('is replaced at the head of its group by a stored rerun', async () => {
+    const { cluster, other, add, consume, started, storedKeys } = await start();
     await add('a0', 'a1');
     consume(failing('a0'), { attempts: 1 });
     await cluster.advance(100);
-    await queue.add('again', { id: 'a0', group: 'a', rerun: true });
+    await other
+      .txn()
+      .then(groupedRerunOp('jobs', 'a0', 'a', 'again'))
+      .commit();
     await cluster.advance(100);
     expect([started, await storedKeys()]).toEqual([['a0', 'again', 'a1'], ['depth']]);
   });
@@ -392,11 +396,23 @@ describe('maxGroupDepth', () => {
 });
 
 describe('a queue with groups', () => {
-  it('adds a due job and a rerun to the end of their group, and deduplicates IDs across groups', async () => {
-    const { cluster, queue, sleep, add, consume, started, storedKeys } = await start();
+  it.each(['add', 'addOp'] as const)('refuses a rerun with a group in %s', async (method) => {
+    const { queue, storedKeys } = await start();
+    await expect(queue[method]('a0', { id: 'a0', group: 'a', rerun: true })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      detail: 'rerun would break the order of the group "a": remove both id and rerun',
+    });
+    expect(await storedKeys()).toEqual([]);
+  });
+
+  it('adds a due job and a stored rerun to the end of their group, and deduplicates IDs across groups', async () => {
+    const { cluster, other, queue, sleep, add, consume, started, storedKeys } = await start();
     await queue.add('delayed', { group: 'a', delay: 1_500 });
     await add('a0', 'a1', 'a2');
-    await queue.add('rerun', { group: 'a', id: 'a0', rerun: true });
+    await other
+      .txn()
+      .then(groupedRerunOp('jobs', 'a0', 'a', 'rerun'))
+      .commit();
     expect(await queue.add('duplicate', { group: 'b', id: 'a1' })).toMatchObject({ added: false });
     consume(() => sleep(1_000), { concurrency: 4 });
     await cluster.advance(6_000);

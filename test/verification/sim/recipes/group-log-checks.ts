@@ -176,8 +176,9 @@ export class GroupLogChecks {
           this.#report('token', `job ${job.number} was never active with the token ${token}`);
     }
     const latest = new Map<string, number>();
-    for (const { group, producer, number, isAdded } of this.#logged) {
-      if (group === undefined || !isAdded) continue;
+    for (const { group, producer, number, isAdded, rerun } of this.#logged) {
+      // A rerun with a group is sent in a transaction, which has no order among the calls of `add`.
+      if (group === undefined || !isAdded || rerun) continue;
       const calls = `${producer} to ${group}`;
       if (number < (latest.get(calls) ?? 0)) this.#report('order', `a later add of ${calls} overtook job ${number}`);
       latest.set(calls, number);

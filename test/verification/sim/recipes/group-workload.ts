@@ -3,6 +3,7 @@
  * delayed or are reruns, and an operator cancels and releases jobs, and retries or deletes the dead letters.
  */
 import { type Job, put, type Queue } from '../../../../client/index.ts';
+import { groupedRerunOp } from '../../../client/recipes/queue/grouped-rerun.ts';
 import { drawGroupScenario, type GroupScenario } from '../plan/draw-queue-groups.ts';
 import type { Plan } from '../plan/plan-types.ts';
 import { chance, pick } from '../workload/draw.ts';
@@ -127,9 +128,17 @@ export class GroupWorkload implements Workload {
   }
 
   async #produce(pod: Pod, queue: Queue<unknown, number>): Promise<void> {
-    const { random } = pod.args;
+    const { client, random } = pod.args;
     const add = async (job: GroupJob): Promise<void> => {
       const { id, group, delay, rerun } = job;
+      if (rerun && group !== undefined) {
+        await client
+          .txn()
+          .then(groupedRerunOp('q', id, group, job.number))
+          .commit(CALL);
+        job.isAdded = true;
+        return;
+      }
       const options = { ...CALL, id, ...(rerun ? { rerun } : { delay }), ...(group !== undefined && { group }) };
       job.isAdded = (await queue.add(job.number, options)).added;
     };
