@@ -48,7 +48,7 @@ const REPAIRS_MAX = 500;
 const PAYLOAD_CELL_LENGTH = 120;
 /** Each refresh lists the groups, so a queue with many of them is refreshed less often. */
 const MANY_GROUPS = { count: 1_000, refreshMs: 15_000 } as const;
-/** Each refresh of a search reads the queue's jobs again. */
+/** If the member has no memory for an index of the queue, each refresh of a search reads the queue's jobs again. */
 const SEARCH_REFRESH_MS = { perJob: 2, max: 60_000 } as const;
 
 export const queue: View = (request) =>

@@ -3,6 +3,7 @@ import { KVDefinition, RangeRequest, TxnRequest } from '../../proto/gen/etcd/kv.
 import { CoordinationDefinition, GrantDescribeRequest } from '../../proto/gen/quorate/v1/coordination.ts';
 import {
   ChildrenRequest,
+  FindJobRequest,
   HistoryRequest,
   KeyspaceDefinition,
   RecipesRequest,
@@ -172,6 +173,8 @@ const LOCAL_READS: Readonly<Record<string, (request: Uint8Array) => Uint8Array>>
     HistoryRequest.encode({ ...HistoryRequest.decode(bytes), serializable: true }).finish(),
   [`/${KeyspaceDefinition.fullName}/Recipes`]: (bytes) =>
     RecipesRequest.encode({ ...RecipesRequest.decode(bytes), serializable: true }).finish(),
+  [`/${KeyspaceDefinition.fullName}/FindJob`]: (bytes) =>
+    FindJobRequest.encode({ ...FindJobRequest.decode(bytes), serializable: true }).finish(),
 };
 
 /** Returns a transport that rewrites the requests of some methods, and reports the size of each response. */

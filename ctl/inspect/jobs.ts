@@ -13,9 +13,10 @@ import {
   type StoredJob,
   tryDecodeJob,
 } from '../../common/recipes/queue.ts';
-import { usageError } from '../core/failure.ts';
+import { KeyspaceDefinition } from '../../proto/gen/quorate/v1/keyspace.ts';
+import { ignoreUnimplemented, usageError } from '../core/failure.ts';
 import { formatBytes, formatSize, pluralize, tryDecodeUtf8 } from '../output/text.ts';
-import { type Entry, readRange } from './keys.ts';
+import { Entry, readRange } from './keys.ts';
 import { BOUNDLESS, keyAfter, prefixRange, singleKey } from './ranges.ts';
 import { readUnder, type Scope } from './recipes.ts';
 import { readRevisionAges } from './stuck.ts';
@@ -181,8 +182,8 @@ export async function readJobs(
 }
 
 /**
- * Searches for a job. Only dead letters are stored by ID, so `gap` is set if the search has ended at its limit. With a
- * `group`, the search skips the waiting jobs of the other groups.
+ * Finds a job in the member's index. Without an index, it reads the jobs, and sets `gap` if that search has ended at its
+ * limit. With a `group`, it ignores the jobs of the other groups.
  */
 export async function findJob(
   source: JobSource,
@@ -200,6 +201,16 @@ export async function findJob(
   };
   const matches = (job: StoredJob | undefined): boolean =>
     job?.id === id && (groupId === undefined || job.groupId === groupId);
+  const { admin, namespace } = source.scope;
+  const request = { prefix: Buffer.from(namespace + keys.prefix), id: Buffer.from(id) };
+  const indexed = await admin.rpc.read(KeyspaceDefinition, 'findJob', request).catch(ignoreUnimplemented);
+  if (indexed?.response.isIndexed === true) {
+    const { kv } = indexed.response;
+    if (kv === undefined || !matches(tryDecodeJob(kv.value))) return { job: undefined, gap: undefined };
+    const entry = new Entry({ ...kv, key: kv.key.subarray(request.prefix.length) });
+    const [state] = entry.key.toString().split('/');
+    return { job: (await describeJobs(source, state as JobPlace, keys.prefix, [entry]))[0], gap: undefined };
+  }
   let gap: string | undefined;
   // This is the order in which jobs move, so that a job that moves during the search is rarely missed.
   for (const state of ['delayed', 'waiting', 'ready', 'active', 'dead'] as const) {

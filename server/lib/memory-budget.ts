@@ -117,6 +117,8 @@ export function memoryBudget(heapBytes: number) {
     watchRevisionBytesMax: part(32, 64 * MIB),
     /** Each of the two pools of large watch responses that clients have not read yet. They are outside the heap. */
     watchUnsentBytesMax: part(8, 512 * MIB),
+    /** A job takes about 64 bytes in the index of job IDs, so that index can use a thirty-second of the heap. */
+    indexedJobsMax: part(2 * KIB, 4_000_000),
     /** The heap that all requests in progress may reserve together, if retained data leaves that much. */
     reservedBytesMax: Math.floor(heapBytes / 2),
   } as const;

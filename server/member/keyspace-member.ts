@@ -1,4 +1,4 @@
-/** Serves the Keyspace service: directories, the bytes per prefix, the history of a key, and the objects of the recipes. */
+/** Serves the Keyspace service: directories, the bytes per prefix, the history of a key, the objects of the recipes, and jobs. */
 import { assert } from '../../common/assert.ts';
 import type { ByteString } from '../lib/bytes.ts';
 import { type Clock, yieldToEventLoop } from '../lib/clock.ts';
@@ -15,6 +15,7 @@ import { afterAllOf } from '../state/mvcc/revision.ts';
 import type { UsageQuery, UsageScan } from '../state/mvcc/usage-scan.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { MemberStore } from '../storage/member-store.ts';
+import type { FoundJob, JobIndex } from './job-index.ts';
 import type { Consistency, Header, RequestOptions } from './member.ts';
 import type { RecipeIndex, RecipeObjects } from './recipe-index.ts';
 import type { Requests } from './requests.ts';
@@ -48,6 +49,7 @@ export interface KeyspaceDeps {
   readonly clock: Clock;
   readonly requests: Requests;
   readonly recipes: RecipeIndex;
+  readonly jobs: JobIndex;
 }
 
 export class KeyspaceMember {
@@ -95,6 +97,21 @@ export class KeyspaceMember {
       const { objects, isComplete } = recipes.list(directory);
       const readable = objects.filter(({ prefix }) => rights.mayRead(prefixKeyRange(prefix)));
       return { header: requests.header(), objects: readable, isComplete };
+    });
+  }
+
+  /** Returns the job with `id` of the queue whose keys start with `prefix`. */
+  findJob(
+    { prefix, id }: Readonly<Record<'prefix' | 'id', ByteString>>,
+    consistency: Consistency,
+    options: RequestOptions,
+  ): Promise<{ readonly header: Header; readonly job: FoundJob }> {
+    const { requests, jobs, node } = this.#deps;
+    return requests.read(readOf(rangeOf(prefix)), consistency, options, async () => {
+      const { machine } = node;
+      const job = await jobs.find(prefix, id);
+      this.#assertCurrent(machine);
+      return { header: requests.header(), job };
     });
   }
 

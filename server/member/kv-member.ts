@@ -39,6 +39,7 @@ import {
   type WatchStream,
 } from './member.ts';
 import { RangeReader } from './range-reader.ts';
+import { JobIndex } from './job-index.ts';
 import { RecipeIndex } from './recipe-index.ts';
 import type { RaftNode } from '../node/raft-node.ts';
 import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.ts';
@@ -80,7 +81,8 @@ export class KvMember implements Member, WatchSource {
     this.#requests = new Requests({ node, clock, clusterId });
     this.admin = new AdminMember({ node, store, clock, heap, requests: this.#requests, removed });
     this.recipes = new RecipeIndex(node, clock);
-    this.keyspace = new KeyspaceMember({ node, store, clock, requests: this.#requests, recipes: this.recipes });
+    const indexes = { recipes: this.recipes, jobs: new JobIndex(node, clock, heap) };
+    this.keyspace = new KeyspaceMember({ node, store, clock, requests: this.#requests, ...indexes });
     this.replies = new Replies(node, this.#ranges, (revision) => this.header(revision));
   }
 

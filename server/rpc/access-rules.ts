@@ -92,7 +92,13 @@ add(CoordinationDefinition, {
   force: 'change',
   describe: 'request',
 });
-add(KeyspaceDefinition, { children: 'request', usage: 'request', history: 'request', recipes: 'request' });
+add(KeyspaceDefinition, {
+  children: 'request',
+  usage: 'request',
+  history: 'request',
+  recipes: 'request',
+  findJob: 'request',
+});
 // In Look, Events and Collect responses, the fields that identify clients need more rights: see member/diagnosis.
 add(DiagnosisDefinition, {
   look: 'userHere',

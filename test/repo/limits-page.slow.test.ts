@@ -144,6 +144,7 @@ const expected: Record<string, () => number[]> = {
   'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
   "Name of a queue's group": () => [constant('recipes/queue-groups', 'GROUP_BYTES_MAX', 'common')],
   'Jobs per group': () => [constant('recipes/queue/queue', 'GROUP_DEPTH_MAX', 'client')],
+  "Jobs in a member's index of IDs": () => [1, USUAL_BUDGET.heapBytes / USUAL_BUDGET.indexedJobsMax],
   'Schedules per queue': () => [constant('recipes/queue-schedules', 'SCHEDULES_MAX', 'common')],
   'Dead letters per schedule': () => [constant('recipes/queue-schedules', 'SCHEDULE_DEAD_LETTERS_MAX', 'common')],
   '`globalConcurrency` of a queue': () => [constant('recipes/queue-groups', 'QUEUE_LIMIT_MAX', 'common')],

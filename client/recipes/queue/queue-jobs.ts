@@ -5,6 +5,7 @@ import type { CallOptions } from '../../calls/caller.ts';
 import type { TimeLeft } from '../../calls/waiting.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
 import { BATCH_OPS, checkName } from '../workers/worker.ts';
+import { lookUpJob } from './job-lookup.ts';
 import type { QueueStore } from './queue-store.ts';
 
 /** The numbers of a queue's jobs and consumers, all at one revision. */
@@ -97,15 +98,16 @@ export class QueueJobs {
     const { deps, keys, prefix } = this.#store;
     const left = this.#store.timeLeft(options);
     const isOfGroup = (job: StoredJob): boolean => job.groupId === groupId;
+    const deleteIn = async (places: readonly string[]): Promise<number> =>
+      Number(await this.#replace(() => this.#scan(places, isOfGroup, left), this.#forget, left));
     const aside = `${keys.aside}${groupId}/`;
     let deleted = 0;
     for await (const { key } of deps.kv.scan({ prefix: aside }, left()))
-      deleted += Number(await this.#replace([prefix + key.slice(aside.length)], isOfGroup, this.#forget, left));
+      deleted += await deleteIn([prefix + key.slice(aside.length)]);
     deleted += await this.#deleteWaiting(groupId, left);
     const mark = await deps.kv.get(keys.heads + groupId, left());
     if (mark === null) return deleted;
-    const places = [keys.active, keys.dead, keys.delayed, keys.ready];
-    return deleted + Number(await this.#replace(places, isOfGroup, this.#forget, left));
+    return deleted + (await deleteIn([keys.active, keys.dead, keys.delayed, keys.ready]));
   }
 
   /** Leaves the jobs that are added meanwhile, so that it ends beside a producer. */
@@ -156,22 +158,22 @@ export class QueueJobs {
     if (state === 'dead') {
       // The key of a dead letter has its ID, even if its value is no job.
       const replaceLetter: Replace = (job, ...rest) => replace({ ...job, id }, ...rest);
-      return this.#replace([letter], () => true, replaceLetter, left);
+      return this.#replace(() => this.#scan([letter], () => true, left), replaceLetter, left);
     }
     const places = state === 'active' ? [active] : [active, letter, delayed, ready, waiting];
-    return this.#replace(places, (job) => job.id === id, replace, left);
+    const find = async (): Promise<KeyValue | undefined> => {
+      const kv = await lookUpJob(this.#store, id, left);
+      if (kv === 'unindexed') return this.#scan(places, (job) => job.id === id, left);
+      return state === 'active' && kv?.key.startsWith(active) === false ? undefined : kv;
+    };
+    return this.#replace(find, replace, left);
   }
 
   /** Searches again if the job moves between the search and the write. */
-  async #replace(
-    places: readonly string[],
-    matches: (job: StoredJob) => boolean,
-    replace: Replace,
-    left: TimeLeft,
-  ): Promise<boolean> {
+  async #replace(find: () => Promise<KeyValue | undefined>, replace: Replace, left: TimeLeft): Promise<boolean> {
     const { deps } = this.#store;
     for (;;) {
-      const kv = await this.#find(places, matches, left);
+      const kv = await find();
       if (kv === undefined) return false;
       const { ops, conditions = [] } = await replace(decodeJob(kv), kv, left);
       const txn = deps
@@ -183,7 +185,7 @@ export class QueueJobs {
   }
 
   /** Reads all places at one revision, because a job can move from a later place to an earlier one. */
-  async #find(
+  async #scan(
     places: readonly string[],
     matches: (job: StoredJob) => boolean,
     left: TimeLeft,

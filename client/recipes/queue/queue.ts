@@ -323,7 +323,7 @@ export class Queue<Input, Output = Input> {
 
   /**
    * Deletes a job in any state, which frees its ID. A running attempt is fenced, and its `job.signal` aborts. Returns
-   * false if there is no such job. The search reads the queue's jobs, so a long queue may need a higher `timeout`.
+   * false if there is no such job.
    */
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.cancel', options, CALL_OPTIONS);

@@ -1,5 +1,6 @@
 /** Runs the background part of a registration, partition worker, queue consumer or feed consumer on its own lease. */
 import { isName, NAME_BYTES_MAX } from '../../../common/recipes/fields.ts';
+import type { AdminRpc } from '../../admin/rpc.ts';
 import type { Lease, Leases } from '../../api/lease.ts';
 import type { ProgressOptions } from '../../api/progress.ts';
 import type { Watch } from '../../api/watch.ts';
@@ -34,6 +35,7 @@ import type { WorkReports } from '../reports/work-reports.ts';
 
 export interface WorkDeps extends RecipeDeps {
   readonly caller: Pick<Caller, 'call'>;
+  readonly admin: { readonly rpc: AdminRpc };
   readonly leases: Leases;
   readonly history: Pick<History, 'clusterId' | 'replacedAt'>;
   readonly admission: Admission;

@@ -2,6 +2,8 @@
 import {
   type ChildrenRequest,
   ChildrenResponse,
+  type FindJobRequest,
+  FindJobResponse,
   type HistoryRequest,
   HistoryResponse,
   KeyspaceDefinition,
@@ -19,7 +21,7 @@ import type { Usage } from '../../state/mvcc/usage-scan.ts';
 import type { CallContext, UnaryCalls } from '../call/unary-calls.ts';
 import { encodeMessage } from '../framing/codec.ts';
 import { eventToWire } from '../watch/watch-response.ts';
-import { headerToWire } from '../kv/kv-response.ts';
+import { headerToWire, keyValueToWire } from '../kv/kv-response.ts';
 import { estimateKvBytes } from '../kv/large-response.ts';
 
 /** The most children, groups or events of a response. */
@@ -34,7 +36,7 @@ interface Read {
 }
 
 export function serveKeyspace(calls: UnaryCalls, member: KeyspaceMember): void {
-  const { children, usage, history, recipes } = KeyspaceDefinition.methods;
+  const { children, usage, history, recipes, findJob } = KeyspaceDefinition.methods;
   const traits = { isForLearners: ({ serializable }: Read) => serializable };
   calls.serve(KeyspaceDefinition, children, (request, context) => serveChildren(member, request, context), {
     ...traits,
@@ -46,6 +48,7 @@ export function serveKeyspace(calls: UnaryCalls, member: KeyspaceMember): void {
   });
   calls.serve(KeyspaceDefinition, history, (request, context) => serveHistory(member, request, context), traits);
   calls.serve(KeyspaceDefinition, recipes, (request, context) => serveRecipes(member, request, context), traits);
+  calls.serve(KeyspaceDefinition, findJob, (request, context) => serveFindJob(member, request, context), traits);
 }
 
 async function serveChildren(member: KeyspaceMember, request: ChildrenRequest, context: CallContext): Promise<Buffer> {
@@ -108,6 +111,18 @@ async function serveRecipes(member: KeyspaceMember, request: RecipesRequest, con
     })),
     isComplete: reply.isComplete,
     hasWorkSets: true,
+  });
+}
+
+async function serveFindJob(member: KeyspaceMember, request: FindJobRequest, context: CallContext): Promise<Buffer> {
+  const query = { prefix: byteStringFrom(request.prefix), id: byteStringFrom(request.id) };
+  const { header, job } = await member.findJob(query, consistencyOf(request), context.options);
+  const kv = typeof job === 'string' ? undefined : job;
+  if (kv !== undefined) context.reserve(estimateKvBytes([kv]));
+  return encodeMessage(FindJobResponse, {
+    header: headerToWire(header),
+    kv: kv && keyValueToWire(kv),
+    isIndexed: job !== 'unindexed',
   });
 }
 

@@ -138,6 +138,7 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   request(KeyspaceDefinition, KEYSPACE.children, (generator) => ({ prefix: bytesFrom(`${generator.name()}/`) })),
   request(KeyspaceDefinition, KEYSPACE.usage, (generator) => ({ prefix: bytesFrom(`${generator.name()}/`) })),
   request(KeyspaceDefinition, KEYSPACE.history, (generator) => ({ key: bytesFrom(generator.key()) })),
+  request(KeyspaceDefinition, KEYSPACE.findJob, (generator) => ({ prefix: bytesFrom(`${generator.name()}/`) })),
   request(KeyspaceDefinition, KEYSPACE.recipes, () => ({ directory: 'queue/' })),
   request(DiagnosisDefinition, DIAGNOSIS.look, nothing),
   request(DiagnosisDefinition, DIAGNOSIS.stuck, nothing),

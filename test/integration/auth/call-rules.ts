@@ -256,6 +256,9 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(KeyspaceDefinition, KEYSPACE.children, ({ rights }, { prefix }) =>
     rights.readsNames([text(prefix).slice(0, -1)]),
   ),
+  rule(KeyspaceDefinition, KEYSPACE.findJob, ({ rights }, { prefix }) =>
+    rights.readsNames([text(prefix).slice(0, -1)]),
+  ),
   rule(KeyspaceDefinition, KEYSPACE.usage, ({ rights }, { prefix }) =>
     keysOfName(text(prefix).slice(0, -1)).some((key) => rights.reads(key)),
   ),

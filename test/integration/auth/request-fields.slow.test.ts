@@ -23,6 +23,7 @@ const SAMPLES: Readonly<Record<string, JsonObject>> = {
   LeaseBinding: { grace_ms: 500 },
   RangeRequest: { key: KEY },
   ChildrenRequest: { prefix: KEY },
+  FindJobRequest: { prefix: KEY },
   HistoryRequest: { key: KEY },
   PutRequest: { key: KEY },
   DeleteRangeRequest: { key: KEY },

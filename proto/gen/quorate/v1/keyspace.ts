@@ -16,7 +16,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { ResponseHeader } from "../../etcd/header.ts";
-import { Event } from "../../etcd/mvcc.ts";
+import { Event, KeyValue } from "../../etcd/mvcc.ts";
 
 export const protobufPackage = "quorate.v1";
 
@@ -164,6 +164,30 @@ export interface RecipesResponse {
   isComplete: boolean;
   /** True if the member indexes `work-sets/`. */
   hasWorkSets?: boolean | undefined;
+}
+
+/** Selects a job. The caller needs permission to read all keys with the prefix. */
+export interface FindJobRequest {
+  /** The prefix of the queue's keys, such as `shop/queue/mail/`. */
+  prefix: Buffer;
+  /** The ID of the job, in UTF-8. */
+  id: Buffer;
+  /** Reads the member's local state, which needs no leader. */
+  serializable: boolean;
+}
+
+/** The job, at the revision in the header. */
+export interface FindJobResponse {
+  /** The standard header. */
+  header:
+    | ResponseHeader
+    | undefined;
+  /** Absent if the queue has no such job. Of several jobs with the ID, the one with the lowest key. */
+  kv:
+    | KeyValue
+    | undefined;
+  /** False if the member has no memory for an index of the queue. The caller must then read the queue's jobs. */
+  isIndexed: boolean;
 }
 
 function createBaseChildrenRequest(): ChildrenRequest {
@@ -1182,6 +1206,166 @@ export const RecipesResponse: MessageFns<RecipesResponse> = {
   },
 };
 
+function createBaseFindJobRequest(): FindJobRequest {
+  return { prefix: Buffer.alloc(0), id: Buffer.alloc(0), serializable: false };
+}
+
+export const FindJobRequest: MessageFns<FindJobRequest> = {
+  encode(message: FindJobRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.id.length !== 0) {
+      writer.uint32(18).bytes(message.id);
+    }
+    if (message.serializable !== false) {
+      writer.uint32(24).bool(message.serializable);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindJobRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindJobRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.id = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.serializable = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FindJobRequest>): FindJobRequest {
+    return FindJobRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FindJobRequest>): FindJobRequest {
+    const message = createBaseFindJobRequest();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.id = object.id ?? Buffer.alloc(0);
+    message.serializable = object.serializable ?? false;
+    return message;
+  },
+};
+
+function createBaseFindJobResponse(): FindJobResponse {
+  return { header: undefined, kv: undefined, isIndexed: false };
+}
+
+export const FindJobResponse: MessageFns<FindJobResponse> = {
+  encode(message: FindJobResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.kv !== undefined) {
+      KeyValue.encode(message.kv, writer.uint32(18).fork()).join();
+    }
+    if (message.isIndexed !== false) {
+      writer.uint32(24).bool(message.isIndexed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindJobResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindJobResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = ResponseHeader.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kv = KeyValue.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isIndexed = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FindJobResponse>): FindJobResponse {
+    return FindJobResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FindJobResponse>): FindJobResponse {
+    const message = createBaseFindJobResponse();
+    message.header = (object.header !== undefined && object.header !== null)
+      ? ResponseHeader.fromPartial(object.header)
+      : undefined;
+    message.kv = (object.kv !== undefined && object.kv !== null) ? KeyValue.fromPartial(object.kv) : undefined;
+    message.isIndexed = object.isIndexed ?? false;
+    return message;
+  },
+};
+
 /** Every response covers only keys that the caller may read. */
 export type KeyspaceDefinition = typeof KeyspaceDefinition;
 export const KeyspaceDefinition = {
@@ -1221,6 +1405,15 @@ export const KeyspaceDefinition = {
       requestType: RecipesRequest as typeof RecipesRequest,
       requestStream: false,
       responseType: RecipesResponse as typeof RecipesResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Returns the job of a work queue that has an ID. Members before 0.12.0 respond with UNIMPLEMENTED. */
+    findJob: {
+      name: "FindJob",
+      requestType: FindJobRequest as typeof FindJobRequest,
+      requestStream: false,
+      responseType: FindJobResponse as typeof FindJobResponse,
       responseStream: false,
       options: {},
     },
@@ -1270,6 +1463,16 @@ export const KeyspaceService = {
     responseSerialize: (value: RecipesResponse): Buffer => Buffer.from(RecipesResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RecipesResponse => RecipesResponse.decode(value),
   },
+  /** Returns the job of a work queue that has an ID. Members before 0.12.0 respond with UNIMPLEMENTED. */
+  findJob: {
+    path: "/quorate.v1.Keyspace/FindJob" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: FindJobRequest): Buffer => Buffer.from(FindJobRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): FindJobRequest => FindJobRequest.decode(value),
+    responseSerialize: (value: FindJobResponse): Buffer => Buffer.from(FindJobResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): FindJobResponse => FindJobResponse.decode(value),
+  },
 } as const;
 
 export interface KeyspaceServer extends UntypedServiceImplementation {
@@ -1281,6 +1484,8 @@ export interface KeyspaceServer extends UntypedServiceImplementation {
   history: handleUnaryCall<HistoryRequest, HistoryResponse>;
   /** Returns the schedules, queues, feeds, partition sets, work sets or services of all namespaces. */
   recipes: handleUnaryCall<RecipesRequest, RecipesResponse>;
+  /** Returns the job of a work queue that has an ID. Members before 0.12.0 respond with UNIMPLEMENTED. */
+  findJob: handleUnaryCall<FindJobRequest, FindJobResponse>;
 }
 
 export interface KeyspaceClient extends Client {
@@ -1347,6 +1552,22 @@ export interface KeyspaceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RecipesResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the job of a work queue that has an ID. Members before 0.12.0 respond with UNIMPLEMENTED. */
+  findJob(
+    request: FindJobRequest,
+    callback: (error: ServiceError | null, response: FindJobResponse) => void,
+  ): ClientUnaryCall;
+  findJob(
+    request: FindJobRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: FindJobResponse) => void,
+  ): ClientUnaryCall;
+  findJob(
+    request: FindJobRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: FindJobResponse) => void,
   ): ClientUnaryCall;
 }
 

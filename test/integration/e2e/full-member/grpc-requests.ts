@@ -106,6 +106,7 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   rpc(KeyspaceDefinition, KEYSPACE.children),
   rpc(KeyspaceDefinition, KEYSPACE.usage, () => ({ depth: 100 })),
   rpc(KeyspaceDefinition, KEYSPACE.history, () => ({ key: Buffer.from('k') })),
+  rpc(KeyspaceDefinition, KEYSPACE.findJob, () => ({ prefix: Buffer.from('queue/q/'), id: Buffer.from('a') })),
   rpc(KeyspaceDefinition, KEYSPACE.recipes, () => ({ directory: 'queue/' })),
   rpc(DiagnosisDefinition, DiagnosisDefinition.methods.ownedLeases, () => ({ owner: 'user:root' })),
   rpc(DiagnosisDefinition, DIAGNOSIS.look),
