@@ -1,5 +1,5 @@
 /** Counts, finds, requeues and deletes the stored jobs of a queue, for applications and operators. */
-import { decodeJob, type StoredJob } from '../../../common/recipes/queue.ts';
+import { decodeJob, isFailingHead, type JobState, type StoredJob } from '../../../common/recipes/queue.ts';
 import { addition, cmp, type Condition, del, get, type Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import type { TimeLeft } from '../../calls/waiting.ts';
@@ -23,6 +23,8 @@ export interface QueueStats {
 interface WantedJob {
   readonly id: string;
   readonly state?: 'active' | 'dead';
+  /** Without a dead letter, also selects a job that keeps failing at the head of its group, if it is in one of these states. */
+  readonly orFailing?: readonly JobState[];
 }
 
 /** The operations that follow the deletion of a job's key, and the conditions under which they are right. */
@@ -150,23 +152,33 @@ export class QueueJobs {
     return addition(this.#store.keys.depth, -jobs, { min: 0 }, true);
   }
 
-  #replaceById({ id, state }: WantedJob, replace: Replace, options: CallOptions): Promise<boolean> {
+  async #replaceById(
+    { id, state, orFailing = [] }: WantedJob,
+    replace: Replace,
+    options: CallOptions,
+  ): Promise<boolean> {
     checkName('the ID of a job', id);
-    const { active, dead, delayed, ready, waiting } = this.#store.keys;
+    const { keys } = this.#store;
+    const { active, dead, delayed, ready, waiting } = keys;
     const left = this.#store.timeLeft(options);
     const letter = `${dead}${id}/`;
-    if (state === 'dead') {
-      // The key of a dead letter has its ID, even if its value is no job.
-      const replaceLetter: Replace = (job, ...rest) => replace({ ...job, id }, ...rest);
-      return this.#replace(() => this.#scan([letter], () => true, left), replaceLetter, left);
-    }
-    const places = state === 'active' ? [active] : [active, letter, delayed, ready, waiting];
-    const find = async (): Promise<KeyValue | undefined> => {
+    const findIn = async (places: readonly string[]): Promise<KeyValue | undefined> => {
       const kv = await lookUpJob(this.#store, id, left);
       if (kv === 'unindexed') return this.#scan(places, (job) => job.id === id, left);
-      return state === 'active' && kv?.key.startsWith(active) === false ? undefined : kv;
+      return state === undefined || places.some((place) => kv?.key.startsWith(place)) ? kv : undefined;
     };
-    return this.#replace(find, replace, left);
+    if (state !== 'dead') {
+      const places = state === 'active' ? [active] : [active, letter, delayed, ready, waiting];
+      return this.#replace(() => findIn(places), replace, left);
+    }
+    const findFailed = async (): Promise<KeyValue | undefined> => {
+      const deadLetter = await this.#scan([letter], () => true, left);
+      if (deadLetter !== undefined || orFailing.length === 0) return deadLetter;
+      const kv = await findIn(orFailing.map((one) => keys[one]));
+      return kv && isFailingHead(decodeJob(kv)) ? kv : undefined;
+    };
+    // The key of a dead letter has its ID, even if its value is no job.
+    return this.#replace(findFailed, (job, ...rest) => replace({ ...job, id }, ...rest), left);
   }
 
   /** Searches again if the job moves between the search and the write. */

@@ -298,18 +298,22 @@ export class Queue<Input, Output = Input> {
 
   /**
    * Puts a dead letter at the end of the queue, with all its attempts restored. If it has blocked its group, it runs
-   * before the group's other jobs. Returns false if there is no such dead letter.
+   * before the group's other jobs. It also accepts a job of a group that has failed five times and waits for its retry.
+   * Returns false if there is no such job.
    */
   async retryDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.retryDeadLetter', options, CALL_OPTIONS);
     const restore = ({ groupId, payload }: StoredJob): StoredJob => ({ id, groupId, failures: 0, losses: 0, payload });
-    return this.#jobs.requeue({ id, state: 'dead' }, () => BACK, restore, options);
+    return this.#jobs.requeue({ id, state: 'dead', orFailing: ['delayed'] }, () => BACK, restore, options);
   }
 
-  /** Deletes a dead letter, which frees its ID and unblocks its group. Returns false if there is none. */
+  /**
+   * Deletes a dead letter, or a job of a group that has failed five times, which frees its ID and unblocks its group.
+   * Returns false if there is no such job.
+   */
   async deleteDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.deleteDeadLetter', options, CALL_OPTIONS);
-    return this.#jobs.delete({ id, state: 'dead' }, options);
+    return this.#jobs.delete({ id, state: 'dead', orFailing: ['delayed', 'ready', 'active'] }, options);
   }
 
   /**
