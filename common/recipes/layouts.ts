@@ -11,7 +11,7 @@ export interface KeyLayout {
 export const SCHEDULE_LAYOUT: KeyLayout = { directory: 'cron/', keys: 'spec|last' };
 export const QUEUE_LAYOUT: KeyLayout = {
   directory: 'queue/',
-  keys: 'depth|limit|(?:ready|delayed|active|dead|ids|idle|consumers|heads|waiting|aside|schedules)/.+',
+  keys: 'depth|limit|(?:ready|delayed|active|dead|ids|idle|consumers|heads|waiting|aside|holds|schedules)/.+',
 };
 export const FEED_LAYOUT: KeyLayout = { directory: 'feed/', keys: 'cursor' };
 export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners|departed)/[^/]+' };

@@ -38,6 +38,8 @@ export interface ConsumerRecord {
   readonly name: string | undefined;
   readonly concurrency: number;
   readonly stopping: boolean;
+  /** Whether the consumer ends the holds of queue-holds.ts. A consumer of 0.11.0 does not. */
+  readonly endsHolds?: boolean;
 }
 
 /** The prefixes of a queue's keys. `depth` and `limit` are single keys. */
@@ -53,6 +55,7 @@ export type QueueKeys = Readonly<
     | 'heads'
     | 'waiting'
     | 'aside'
+    | 'holds'
     | 'schedules',
     string
   >
@@ -114,6 +117,7 @@ export function queueKeys(name: string, namespace = ''): QueueKeys {
     heads: `${prefix}heads/`,
     waiting: `${prefix}waiting/`,
     aside: `${prefix}aside/`,
+    holds: `${prefix}holds/`,
     schedules: `${prefix}schedules/`,
   };
 }
@@ -174,11 +178,17 @@ export function decodeJob({ value, modRevision }: Readonly<{ value: Uint8Array; 
 }
 
 export function encodeConsumer({ name, concurrency, stopping, id }: ConsumerRecord): string {
-  return GROUP_CONSUMER_START + JSON.stringify({ name, concurrency, stopping, id }).slice(1);
+  return GROUP_CONSUMER_START + JSON.stringify({ name, concurrency, stopping, id, endsHolds: true }).slice(1);
 }
 
 export function decodeConsumer(text: string): ConsumerRecord | undefined {
-  const { name, concurrency, stopping, id } = parseJsonObject(text);
+  const { name, concurrency, stopping, id, endsHolds } = parseJsonObject(text);
   if (typeof concurrency !== 'number') return undefined;
-  return { id: stringOrUndefined(id), name: stringOrUndefined(name), concurrency, stopping: stopping !== false };
+  return {
+    id: stringOrUndefined(id),
+    name: stringOrUndefined(name),
+    concurrency,
+    stopping: stopping !== false,
+    endsHolds: endsHolds === true,
+  };
 }

@@ -2,6 +2,7 @@
 import type { Queue, StandardSchema } from '../../client/index.ts';
 import { isName } from '../../common/recipes/fields.ts';
 import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, parseCount } from '../../common/recipes/queue-groups.ts';
+import { holdCauseOf } from '../../common/recipes/queue-holds.ts';
 import {
   decodeConsumer,
   ERROR_LENGTH_MAX,
@@ -307,6 +308,7 @@ async function describeJobs(
     const lease = state === 'active' ? place : undefined;
     const due = new Date(state === 'delayed' ? Number(place) : Number.NaN);
     const payload = job?.payload ?? value;
+    const holdCause = job && holdCauseOf(fullKey, job);
     return {
       id: job?.id,
       state,
@@ -320,7 +322,9 @@ async function describeJobs(
       consumer: source.consumers.find((one) => one.lease === lease)?.name,
       dueAt: Number.isNaN(due.getTime()) ? undefined : due.toISOString(),
       reason:
-        job === undefined ? 'the stored value is not a job' : reasonOf(source, state, job, { lease, due, headKey }),
+        job === undefined
+          ? 'the stored value is not a job'
+          : reasonOf(source, state, job, { lease, due, headKey, holdCause }),
       hasRerun: job !== undefined && reruns.has(job.id),
       payload: startOf(payload),
       payloadBytes: payload.length,
@@ -351,11 +355,17 @@ function reasonOf(
   source: JobSource,
   state: JobPlace,
   { error, failures, rejectedBy = [], deferrals = 0 }: StoredJob,
-  { lease, due, headKey }: { readonly lease: string | undefined; readonly due: Date; readonly headKey: string },
+  {
+    lease,
+    due,
+    headKey,
+    holdCause,
+  }: Readonly<{ lease: string | undefined; due: Date; headKey: string; holdCause: string | undefined }>,
 ): string | undefined {
   const { consumers } = source;
   if (state === 'waiting') return groupReasonOf(source, headKey);
   if (state === 'dead') return error;
+  if (holdCause !== undefined) return `${holdCause}, but its function has not returned`;
   if (state === 'active') return consumers.some((one) => one.lease === lease) ? undefined : 'its consumer is gone';
   if (consumers.length === 0 && !(due.getTime() > Date.now())) return 'the queue has no consumer';
   if (state === 'ready') return readyReasonOf(source);

@@ -10,10 +10,12 @@ import { pause, waitAtMost } from '../../calls/waiting.ts';
 import { backoffDelayMs } from '../../core/backoff.ts';
 import { isQuorateError } from '../../core/quorate-error.ts';
 import type { Timer } from '../../lib/clock.ts';
+import { RangeMirror } from '../runtime/range-mirror.ts';
 import type { Worker } from '../workers/worker.ts';
 import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.ts';
 import { QueueAcks } from './queue-acks.ts';
 import { Attempt, type AttemptDeps, type ConsumerSettings, type SlotEnd } from './queue-attempt.ts';
+import { QueueHolds } from './queue-holds.ts';
 import { QueueRotation } from './queue-rotation.ts';
 import { QueueSlots } from './queue-slots.ts';
 import { frontPlace, type QueueStore } from './queue-store.ts';
@@ -71,15 +73,28 @@ export class QueueConsumer<Value> {
     this.#ahead = new ClaimAhead(settings.concurrency, settings.globalConcurrency);
     this.#changes = new ChangeSignal(worker.deps.clock);
     const acks = new QueueAcks(worker, (ms) => this.#ahead.onRoundTrip(ms));
-    this.#attemptDeps = { worker, store, settings, acks, takesJobs: (slot) => this.#takesJobs && this.#uses(slot) };
+    const holds = new QueueHolds(worker, store);
+    this.#attemptDeps = {
+      worker,
+      store,
+      settings,
+      acks,
+      holds,
+      takesJobs: (slot) => this.#takesJobs && this.#uses(slot),
+    };
   }
 
   async run({ lostInOutage, onLimitStored }: ConsumerStart): Promise<void> {
     const worker = this.#worker;
     const { globalConcurrency } = this.#settings;
     const storedLimit = await this.#announce(false, worker.signal);
-    const consumers = worker.follow({ prefix: this.#store.keys.consumers });
+    const consumers = Object.assign(new RangeMirror(), { changes: new ChangeSignal(worker.deps.clock) });
+    worker.keepCurrent({ prefix: this.#store.keys.consumers }, consumers, () => {
+      consumers.changes.notify();
+      this.#attemptDeps.holds.wake();
+    });
     void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
+    void worker.spawn(this.#attemptDeps.holds.run(consumers));
     // The other consumers may rely on the upkeep of this one while it waits here.
     if (onLimitStored !== undefined && storedLimit !== globalConcurrency)
       await this.#store.fillSlots(worker, globalConcurrency ?? 0);
@@ -125,6 +140,7 @@ export class QueueConsumer<Value> {
 
   #onSlotsChanged(): void {
     for (const { arrival, attempt } of this.#started) if (this.#slots.hasLeft(arrival)) attempt.onJobGone();
+    this.#attemptDeps.holds.onSlotsChanged(this.#slots.revision);
     this.#changes.notify();
   }
 

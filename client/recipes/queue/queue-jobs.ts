@@ -1,12 +1,15 @@
 /** Counts, finds, requeues and deletes the stored jobs of a queue, for applications and operators. */
+import { holdCauseOf } from '../../../common/recipes/queue-holds.ts';
 import { decodeJob, type StoredJob } from '../../../common/recipes/queue.ts';
 import { addition, cmp, type Condition, del, get, type Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import type { TimeLeft } from '../../calls/waiting.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
 import { BATCH_OPS, checkName } from '../workers/worker.ts';
+import { type Hold, holdPlace } from './hold-place.ts';
 import { lookUpJob } from './job-lookup.ts';
-import type { QueueStore } from './queue-store.ts';
+import { BACK, frontPlace, type QueueStore } from './queue-store.ts';
 
 /** The numbers of a queue's jobs and consumers, all at one revision. */
 export interface QueueStats {
@@ -29,9 +32,12 @@ interface WantedJob {
 interface Replacement {
   readonly ops: readonly Op<unknown>[];
   readonly conditions?: readonly Condition[];
+  /** Replaces `ops` and `conditions` for a job whose function may still run. */
+  readonly hold?: Hold | undefined;
 }
 
-type Replace = (job: StoredJob, kv: KeyValue, left: TimeLeft) => Replacement | Promise<Replacement>;
+/** Returns undefined if an earlier call has already canceled or released the job. */
+type Replace = (job: StoredJob, kv: KeyValue, left: TimeLeft) => Replacement | Promise<Replacement | undefined>;
 
 /** The waiting jobs that one transaction deletes. Each takes two operations, and one more lowers the depth. */
 const DELETED_JOBS_MAX = BATCH_OPS / 2 - 1;
@@ -77,15 +83,23 @@ export class QueueJobs {
     return { ...stats, ready: ready + 1 };
   }
 
-  /** Moves a job to the place that `placeOf` returns for its revision. Returns false if there is no such job. */
-  requeue(
-    wanted: WantedJob,
-    placeOf: (revision: number) => string,
-    change: (job: StoredJob) => StoredJob,
-    options: CallOptions,
-  ): Promise<boolean> {
-    const move: Replace = (job, { modRevision }) => ({ ops: [this.#store.move(change(job), placeOf(modRevision))] });
-    return this.#replaceById(wanted, move, options);
+  /** Moves a dead letter to the end of the queue. Returns false if there is none. */
+  retry(id: string, restore: (job: StoredJob) => StoredJob, options: CallOptions): Promise<boolean> {
+    return this.#replaceById(
+      { id, state: 'dead' },
+      (job) => ({ ops: [this.#store.move(restore(job), BACK)] }),
+      options,
+    );
+  }
+
+  /** Moves an active job to the front of the queue. Returns false if no consumer has the job. */
+  release(id: string, options: CallOptions): Promise<boolean> {
+    const requeue: Replace = async (job, kv, left) => {
+      if (holdCauseOf(kv.key, job) !== undefined) return undefined;
+      const hold = await holdPlace(this.#store, 'released', job, kv, left);
+      return { ops: [this.#store.move(job, frontPlace(kv.modRevision))], hold };
+    };
+    return this.#replaceById({ id, state: 'active' }, requeue, options);
   }
 
   /** Returns false if there is no such job. */
@@ -130,21 +144,28 @@ export class QueueJobs {
   }
 
   /** Frees the ID of a deleted job, and its place in its group or under the queue's limit. */
-  readonly #forget: Replace = async ({ id, groupId }, { key }, left) => {
+  readonly #forget: Replace = async (job, kv, left) => {
+    if (holdCauseOf(kv.key, job) === 'canceled') return undefined;
+    const freeId = [del(this.#store.keys.ids + job.id), this.#lowerDepth(1)];
+    const { ops, conditions = [] } = await this.#freePlace(job, kv, left);
+    const hold = await holdPlace(this.#store, 'canceled', job, kv, left);
+    return { ops: [...freeId, ...ops], conditions, hold: hold && { ...hold, ops: [...freeId, ...hold.ops] } };
+  };
+
+  async #freePlace({ groupId }: StoredJob, { key }: KeyValue, left: TimeLeft): Promise<Replacement> {
     const store = this.#store;
     const { deps, keys, prefix } = store;
-    const ops = [del(keys.ids + id), this.#lowerDepth(1)];
     const exists = async (other: string): Promise<boolean> => (await deps.kv.get(other, left())) !== null;
     if (groupId === undefined) {
       const freesCapacity = key.startsWith(keys.active) && (await exists(keys.limit));
-      return { ops: freesCapacity ? [...ops, store.dispatch({})] : ops };
+      return { ops: freesCapacity ? [store.dispatch({})] : [] };
     }
-    if (key.startsWith(keys.waiting)) return { ops };
+    if (key.startsWith(keys.waiting)) return { ops: [] };
     const aside = `${keys.aside}${groupId}/${key.slice(prefix.length)}`;
-    if (await exists(aside)) return { ops: [...ops, del(aside)] };
+    if (await exists(aside)) return { ops: [del(aside)] };
     // A consumer with `skipDeadLetters` can set a dead letter aside meanwhile.
-    return { ops: [...ops, store.dispatch({ advance: groupId })], conditions: [cmp(aside).absent()] };
-  };
+    return { ops: [store.dispatch({ advance: groupId })], conditions: [cmp(aside).absent()] };
+  }
 
   #lowerDepth(jobs: number): Op<unknown> {
     return addition(this.#store.keys.depth, -jobs, { min: 0 }, true);
@@ -171,17 +192,27 @@ export class QueueJobs {
 
   /** Searches again if the job moves between the search and the write. */
   async #replace(find: () => Promise<KeyValue | undefined>, replace: Replace, left: TimeLeft): Promise<boolean> {
-    const { deps } = this.#store;
     for (;;) {
       const kv = await find();
       if (kv === undefined) return false;
-      const { ops, conditions = [] } = await replace(decodeJob(kv), kv, left);
-      const txn = deps
-        .txn()
-        .if(isUnchanged(kv), ...conditions)
-        .then(del(kv.keyBytes), ...ops);
-      if ((await txn.commit(left())).ok) return true;
+      const replacement = await replace(decodeJob(kv), kv, left);
+      if (replacement === undefined) return false;
+      if (await this.#commit(kv, replacement, left)) return true;
     }
+  }
+
+  async #commit(kv: KeyValue, { ops, conditions = [], hold }: Replacement, left: TimeLeft): Promise<boolean> {
+    const send = async (change: Hold): Promise<boolean> => {
+      const txn = this.#store.deps.txn().if(isUnchanged(kv), ...change.conditions);
+      return (await txn.then(...change.ops).commit(left())).ok;
+    };
+    try {
+      if (hold !== undefined) return await send(hold);
+    } catch (error) {
+      // Operators cancel jobs to free space, so a store without room for a hold must not prevent that.
+      if (!isQuorateError(error, 'NO_SPACE')) throw error;
+    }
+    return send({ ops: [del(kv.keyBytes), ...ops], conditions });
   }
 
   /** Reads all places at one revision, because a job can move from a later place to an earlier one. */

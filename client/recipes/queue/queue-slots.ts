@@ -49,6 +49,11 @@ export class QueueSlots {
     return this.#mirror.isKnown;
   }
 
+  /** The revision up to which the watch has delivered the changes of the slots. */
+  get revision(): number {
+    return this.#mirror.revision;
+  }
+
   /** The jobs that have not started, by slot, in the order in which the queue has handed them out. */
   get arrivals(): ReadonlyMap<number, Arrival> {
     return this.#arrivals;

@@ -95,6 +95,11 @@ export class QueueStore {
     return Number.parseInt(key.slice(this.keys.delayed.length), 10) || 0;
   }
 
+  /** Returns the key under `consumers/` of the consumer that has the job with this key under `active/`. */
+  consumerOf(key: string): string {
+    return this.keys.consumers + (key.slice(this.keys.active.length).split('/')[0] ?? '');
+  }
+
   /** Returns the operation that adds a new job. */
   add(job: StoredJob, place: string, { isUnique, rerun, maxDepth, maxGroupDepth }: AddRules): Op<AddResult> {
     const key = this.prefix;

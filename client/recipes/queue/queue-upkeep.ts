@@ -1,4 +1,5 @@
 /** The duties of a queue's oldest consumer: it requeues lost and delayed jobs, repairs groups, and runs the schedules. */
+import { heldTokenOf } from '../../../common/recipes/queue-holds.ts';
 import { decodeConsumer, decodeJob, type StoredJob } from '../../../common/recipes/queue.ts';
 import { traceWork } from '../../api/tracing.ts';
 import { cmp, type Condition, del, get } from '../../api/txn.ts';
@@ -97,7 +98,9 @@ export class QueueUpkeep {
       if (this.#outage !== undefined && consumer !== this.#outage.ownKey && modRevision < joinedAt) continue;
       const active = this.#consumers.keys.has(consumer) ? null : await worker.send((options) => kv.get(key, options));
       if (active === null) continue;
-      const fate = fateOfJob(decodeJob(active), { kind: 'lost', isAlone: jobCounts.get(consumer) === 1 }, this.#rules);
+      const loss = { kind: 'lost', isAlone: jobCounts.get(consumer) === 1 } as const;
+      const isReleased = heldTokenOf(key) !== undefined;
+      const fate = fateOfJob(decodeJob(active), isReleased ? { kind: 'interrupted' } : loss, this.#rules);
       // The consumer may be too new for the local list.
       const isMoved = await this.#move([[active, fate.job]], place, cmp(consumer).absent());
       if (isMoved) traceWork('queue.jobs', this.#store.name, 1, fate.kind === 'dead' ? 'dead' : 'recovered');

@@ -27,7 +27,7 @@ import { QueueConsumer } from './queue-consumer.ts';
 import { QueueJobs, type QueueStats } from './queue-jobs.ts';
 import { type NewJob, QueueProducer } from './queue-producer.ts';
 import { type QueueSchedule, QueueSchedules } from './queue-schedules.ts';
-import { BACK, frontPlace, QueueStore } from './queue-store.ts';
+import { QueueStore } from './queue-store.ts';
 import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.ts';
 import { checkFunction } from '../runtime/arguments.ts';
 import { withRetries } from '../runtime/retry.ts';
@@ -303,7 +303,7 @@ export class Queue<Input, Output = Input> {
   async retryDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.retryDeadLetter', options, CALL_OPTIONS);
     const restore = ({ groupId, payload }: StoredJob): StoredJob => ({ id, groupId, failures: 0, losses: 0, payload });
-    return this.#jobs.requeue({ id, state: 'dead' }, () => BACK, restore, options);
+    return this.#jobs.retry(id, restore, options);
   }
 
   /** Deletes a dead letter, which frees its ID and unblocks its group. Returns false if there is none. */
@@ -314,16 +314,17 @@ export class Queue<Input, Output = Input> {
 
   /**
    * Takes a running job from its consumer, and returns it to the front of the queue. The attempt is fenced, its
-   * `job.signal` aborts, and it does not count. Returns false if no consumer has the job.
+   * `job.signal` aborts, and it does not count. In a group or under `globalConcurrency`, the job keeps its place until
+   * its function has returned, for at most 30 s. Returns false if no consumer has the job.
    */
   async release(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.release', options, CALL_OPTIONS);
-    return this.#jobs.requeue({ id, state: 'active' }, frontPlace, (job) => job, options);
+    return this.#jobs.release(id, options);
   }
 
   /**
-   * Deletes a job in any state, which frees its ID. A running attempt is fenced, and its `job.signal` aborts. Returns
-   * false if there is no such job.
+   * Deletes a job in any state, which frees its ID. A running attempt is fenced, and its `job.signal` aborts. Its
+   * place stays taken as after `release`. Returns false if there is no such job.
    */
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.cancel', options, CALL_OPTIONS);

@@ -12,6 +12,7 @@ const KEY_END_BYTES = 320;
 /** A queue's consumer, the worker of a partition set or work set, or the owner of a partition or item. */
 const WORKER_KEY = /(?:queue\/[^/]+\/consumers|(?:partitions|work-sets)\/[^/]+\/(?:workers|owners))\/[^/]+$/;
 const DEPTH_KEY = /queue\/[^/]+\/depth$/;
+const HOLD_KEY = /queue\/[^/]+\/(?:active|holds)\/[^/]+\/[\d.]+held$/;
 const INSTANCE_KEY = /registry\/[^/]+\/[^/]+$/;
 const INSTANCE_VALUE = /^\{"address":.*"state":"(?:ready|failing|draining)"/s;
 /** The largest record of a recipe: an instance with the longest address and metadata. */
@@ -33,12 +34,18 @@ function useOf(command: TxnOp): ReserveUse | undefined {
   if (isOfInstance || writes.every((op) => isLeased(op, WORKER_KEY) || isCursor(op) || lowersDepth(op)))
     return 'records';
   const movesJobs = writes.every((op) => op.kind === 'enqueue' && op.maxDepth === 0 && !isSchedule(op));
-  return movesJobs || writes.some(isCursor) || endsAttempt(command) ? 'data' : undefined;
+  const holdsPlace = writes.every((op) => isHold(op) || lowersDepth(op));
+  return movesJobs || holdsPlace || writes.some(isCursor) || endsAttempt(command) ? 'data' : undefined;
 }
 
 /** A queue's schedule is stored like a job that moves, but it is new data. */
 function isSchedule({ place }: EnqueueOp): boolean {
   return place.startsWith('schedules/');
+}
+
+/** A hold keeps the place of a canceled or released job until its function has returned. */
+function isHold(op: PlainOp): boolean {
+  return op.kind === 'put' && HOLD_KEY.test(op.key.slice(-KEY_END_BYTES));
 }
 
 function isSmallPut(op: PlainOp): op is Extract<PlainOp, { kind: 'put' }> {

@@ -11,6 +11,7 @@ const PREFIX = queueKeys('jobs').prefix;
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
 const QUEUE_FULL = { code: 'QUEUE_FULL' };
 const queueOf = (client: Client, limits = {}) => client.queue('jobs', { value: z.string(), ...limits });
+const untilAborted = (job: Job<string>) => aborted(job.signal);
 const numbered = (group: string, count: number): string[] => Array.from({ length: count }, (_, at) => group + at);
 
 /** In these tests, the first letter of a job is its group, and the job is its own ID. */
@@ -286,7 +287,7 @@ describe('globalConcurrency', () => {
   async function withHungJobs(globalConcurrency: number) {
     const opened = await start();
     for (const id of numbered('x', 60)) await opened.queue.add(id, { id });
-    opened.consume(never, { concurrency: 10, globalConcurrency });
+    opened.consume(untilAborted, { concurrency: 10, globalConcurrency });
     await opened.cluster.advance(100);
     return opened;
   }
@@ -424,7 +425,7 @@ describe('a queue with groups', () => {
     await add(...numbered('a', 4));
     await queue.add('delayed', { group: 'a', id: 'delayed', delay: 60_000 });
     expect(await queue.cancel('a0')).toBe(true);
-    consume(never, { concurrency: 4 });
+    consume(untilAborted, { concurrency: 4 });
     const after = [];
     for (const id of ['a2', 'delayed', 'a1', 'a3']) {
       await queue.cancel(id);
@@ -438,7 +439,7 @@ describe('a queue with groups', () => {
     const { cluster, other, queue, add, consume, startedOf, storedKeys } = await start();
     await add(...numbered('a', 40));
     await queue.add('a', { group: 'a', delay: 60_000 });
-    const run = state === 'active' ? never : failing('a0');
+    const run = state === 'active' ? untilAborted : failing('a0');
     if (state !== 'ready') consume(run, { attempts: state === 'dead' ? 1 : 2, backoff: 60_000 });
     await cluster.advance(100);
     await queue.add('ab', { group: 'ab', id: 'ab', delay: 60_000 });

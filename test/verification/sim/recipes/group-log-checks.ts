@@ -2,6 +2,7 @@
  * Replays the committed changes of a queue with groups, and checks each revision against a model: one list of jobs for each
  * group, of which only the first may be active.
  */
+import { decodeHold } from '../../../../common/recipes/queue-holds.ts';
 import type { Event } from '../../../../server/state/model/result.ts';
 import type { GroupScenario } from '../plan/draw-queue-groups.ts';
 import type { Findings } from '../workload/findings.ts';
@@ -12,6 +13,7 @@ export const QUEUE_PREFIX = 'queue/q/';
 
 const JOB_KEY = /^(ready|active|waiting|delayed|dead|ids)\//;
 const KEY_IN_ORDER = /^(ready|active|waiting)\//;
+const STUB = /"id":"canceled-\d+"/;
 const AHEAD_KEY = /^active\/.*\/1\d{3}$/;
 
 /** The key of a job, and the revision that has written the key. */
@@ -146,6 +148,8 @@ export class GroupLogChecks {
       this.#report('limit', `${active.length} jobs are active, and the stored limit is ${limit}`);
     if (hasNewJob && active.length === limit) this.#tally.add('group limit reached');
     // A change of the limit can take several transactions to fill all slots.
+    // The stub of a canceled job counts toward the limit, and can end with its lease, which fills no slot.
+    if (this.#keysUnder('holds/').length > 0) return;
     if (limits.length > 1 || active.length >= limit) return;
     const [ready] = this.#keysUnder('ready/');
     const free = this.#keysUnder('idle/').find((key) => !this.#keys.has(`active/${this.#keys.get(key)}`));
@@ -153,10 +157,14 @@ export class GroupLogChecks {
   }
 
   #checkKeys(): void {
-    const stored = this.#keysUnder('heads/').sort().join();
+    // A group keeps its mark during the hold of a canceled job, even if it has no other job.
+    const held = this.#keysUnder('holds/').map((key) => `heads/${decodeHold(this.#keys.get(key) ?? '').groupId}`);
+    const isChecked = (key: string): boolean => !held.includes(key);
+    const stored = this.#keysUnder('heads/').filter(isChecked).sort().join();
     const groups = [...this.#orders].filter(([, order]) => order.length > 0);
     const wanted = groups
       .map(([group]) => `heads/${encodeURIComponent(group)}`)
+      .filter(isChecked)
       .sort()
       .join();
     if (stored !== wanted) this.#report('keys', `the queue has [${stored}], not [${wanted}]`);
@@ -200,7 +208,8 @@ export class GroupLogChecks {
 
   #jobAt(key: string): GroupJob | undefined {
     const value = this.#keys.get(key) ?? '';
-    return value !== '' && JOB_KEY.test(key) ? this.#jobs.all[Number(value.slice(value.indexOf('\n') + 1))] : undefined;
+    const isJob = value !== '' && JOB_KEY.test(key) && !STUB.test(value);
+    return isJob ? this.#jobs.all[Number(value.slice(value.indexOf('\n') + 1))] : undefined;
   }
 
   #keysUnder(directory: string): string[] {
