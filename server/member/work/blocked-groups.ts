@@ -57,7 +57,7 @@ export interface LimitedTxn {
   readonly explain: (refusal: Refusal) => Refusal;
 }
 
-/** Lets the new jobs of blocked groups use only half of their queue. Returns undefined if `txn` has no such job. */
+/** Lets the new jobs of failing groups use only half of their queue. Returns undefined if `txn` has no such job. */
 export function limitBlockedGroups(keyIndex: KeyIndex, txn: TxnCommand): LimitedTxn | undefined {
   if (!addsToGroup(txn)) return undefined;
   const lowered: EnqueueOp[] = [];
@@ -65,7 +65,8 @@ export function limitBlockedGroups(keyIndex: KeyIndex, txn: TxnCommand): Limited
     if (op.kind === 'txn') return limitTxn(op);
     if (op.kind !== 'enqueue' || !addsToGroup(op)) return op;
     const group = storedGroupId(op.value);
-    if (group === undefined || blockingJobOf(keyIndex, op.key, group) === undefined) return op;
+    const blocker = group === undefined ? undefined : blockingJobOf(keyIndex, op.key, group);
+    if (blocker === undefined || blocker.key.startsWith(`${op.key}dead/`)) return op;
     lowered.push(op);
     return { ...op, maxDepth: loweredDepth(op) };
   };
