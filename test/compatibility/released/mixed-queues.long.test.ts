@@ -141,6 +141,9 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
           expect(new Set(Object.values((await cluster.hashes()).hashes)).size).toBe(1);
         await shareBacklog(current, old, 'old');
         await runSchedules(current, 'old-schedules');
+        const reminders = current.queue<string>('reminders');
+        await reminders.add('later', { id: 'a', delay: 600_000 });
+        expect([await reminders.cancel('a'), await reminders.cancel('a')]).toEqual([true, false]);
 
         // The cluster is still at feature level 9. An old leader raises it for the first group, and a new leader at once.
         for (const member of [first, second]) await restart(cluster, member, quorateMain);
@@ -218,6 +221,25 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       await untilEmpty(current);
       expect(runs).toEqual(['acme a', 'acme a', 'acme a', 'acme b']);
     });
+
+    it.each([
+      ['cancel', ['b']],
+      ['release', ['a', 'b']],
+    ] as const)(
+      'an old consumer continues a group whose consumer has left during the hold of %s',
+      async (method, next) => {
+        const { current, old } = await queueWith(`held-${method}`, 'a', 'b');
+        const started = Promise.withResolvers<void>();
+        const stop = await consume(current, () => new Promise(() => started.resolve()), { stopTimeout: 0 });
+        await started.promise;
+        expect([await current[method]('a'), await current.stats()]).toMatchObject([true, { active: 1, ready: 1 }]);
+        await stop();
+        const runs: string[] = [];
+        await consume(old, ({ value }) => runs.push(value), { concurrency: 2 });
+        await untilEmpty(current);
+        expect(runs).toEqual(next);
+      },
+    );
 
     it.each(['cancel', 'deleteDeadLetter'] as const)('a group continues after %s of the old SDK', async (method) => {
       const { current, old } = await queueWith(method, 'a', 'b');

@@ -320,10 +320,10 @@ class Client implements Transport {
   connect(address: string): Connection {
     const own = new WeakSet<Stream>();
     return {
-      unary: (_method, _request, _options, done) => {
-        queueMicrotask(() =>
-          done({ name: 'UNAVAILABLE', text: 'unary calls are not simulated', wasSent: false }, undefined),
-        );
+      unary: (method, _request, _options, done) => {
+        // After UNIMPLEMENTED, `cancel` and `release` find their job through the session.
+        const name = method.endsWith('/FindJob') ? 'UNIMPLEMENTED' : 'UNAVAILABLE';
+        queueMicrotask(() => done({ name, text: 'unary calls are not simulated', wasSent: false }, undefined));
         return () => undefined;
       },
       stream: (method, metadata, handler) => {
