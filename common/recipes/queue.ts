@@ -13,8 +13,10 @@ export interface StoredJob {
   readonly groupId?: string | undefined;
   /** The attempts that ended with an error. */
   readonly failures: number;
-  /** The attempts whose consumer died or lost its lease. */
+  /** The attempts whose consumer died, or lost its lease while the cluster served. */
   readonly losses: number;
+  /** The attempts that outlasted the stop of their consumer. */
+  readonly stops?: number | undefined;
   /** The IDs of the consumers on which the job has failed. */
   readonly failedOn?: readonly string[] | undefined;
   /** The IDs of the consumers that could not decode the job. */
@@ -93,6 +95,11 @@ export function groupIdOfReady(key: string, ready: string): string | undefined {
   return key.slice(ready.length).split('/')[1];
 }
 
+/** Returns the number of a job's earlier attempts, which `job.attempt` continues. */
+export function countAttempts({ failures, losses, stops = 0 }: Omit<StoredJob, 'payload'>): number {
+  return failures + losses + stops;
+}
+
 /** Puts `id` at the end of a job's list of consumers. A full list loses its oldest entry. */
 export function withConsumer(ids: readonly string[] | undefined, id: string): readonly string[] {
   return [...(ids ?? []).filter((other) => other !== id), id].slice(-REMEMBERED_CONSUMERS_MAX);
@@ -118,9 +125,9 @@ export function queueKeys(name: string, namespace = ''): QueueKeys {
   };
 }
 
-export function encodeJob({ id, groupId, failures, losses, error, payload, ...routing }: StoredJob): Buffer {
+export function encodeJob({ id, groupId, failures, losses, stops, error, payload, ...routing }: StoredJob): Buffer {
   const rest = error === undefined ? routing : { error: error.slice(0, ERROR_LENGTH_MAX) };
-  const header = JSON.stringify({ id, failures, losses, ...rest });
+  const header = JSON.stringify({ id, failures, losses, stops, ...rest });
   return Buffer.concat([Buffer.from(`${groupId === undefined ? header : withGroupId(header, groupId)}\n`), payload]);
 }
 
@@ -134,7 +141,7 @@ export function tryDecodeJob(bytes: Buffer): StoredJob | undefined {
 
 /** Decodes the first line of a job. */
 export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | undefined {
-  const { id, failures, losses, error, failedOn, rejectedBy, deferrals, unreadableMs, stopErrors } =
+  const { id, failures, losses, stops, error, failedOn, rejectedBy, deferrals, unreadableMs, stopErrors } =
     parseJsonObject(line);
   if (!isName(id) || typeof failures !== 'number' || typeof losses !== 'number') return undefined;
   return {
@@ -142,6 +149,7 @@ export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | unde
     groupId: storedGroupId(line),
     failures,
     losses,
+    stops: decodeCount(stops),
     failedOn: decodeIds(failedOn),
     rejectedBy: decodeIds(rejectedBy),
     deferrals: decodeCount(deferrals),

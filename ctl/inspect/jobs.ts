@@ -3,6 +3,7 @@ import type { Queue, StandardSchema } from '../../client/index.ts';
 import { isName } from '../../common/recipes/fields.ts';
 import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, parseCount } from '../../common/recipes/queue-groups.ts';
 import {
+  countAttempts,
   decodeConsumer,
   ERROR_LENGTH_MAX,
   FIRST_AHEAD_SLOT,
@@ -302,7 +303,7 @@ async function describeJobs(
       group: job?.groupId === undefined ? undefined : groupOfId(job.groupId),
       blocksGroup: (state === 'dead' && headKey === fullKey) || undefined,
       isClaimedAhead: (state === 'active' && slotOf(fullKey) >= FIRST_AHEAD_SLOT) || undefined,
-      attempt: job && job.failures + job.losses + Number(state !== 'dead'),
+      attempt: job && countAttempts(job) + Number(state !== 'dead'),
       token,
       ageMs: ages[index],
       lease,

@@ -25,10 +25,13 @@ export interface Failure {
 
 /**
  * - `interrupted`, `excused`: see `ErrorFate`. A job that has not started is `interrupted` too.
- * - `lost`: the lease of the job's consumer has ended. `isAlone` if that consumer had no other job.
+ * - `outlasted`: the job still ran when the stop of its consumer ended.
+ * - `lost`: the job's consumer has crashed, or was cut off from a serving cluster. `isAlone` if that consumer had no other job.
  */
 export type Setback =
-  Failure | { readonly kind: 'interrupted' | 'excused' } | { readonly kind: 'lost'; readonly isAlone: boolean };
+  | Failure
+  | { readonly kind: 'interrupted' | 'excused' | 'outlasted' }
+  | { readonly kind: 'lost'; readonly isAlone: boolean };
 
 /** `job` is the job to store. It returns to the `front` of the queue, joins its end as a `retry`, or is a `dead` letter. */
 export type Fate =
@@ -40,7 +43,9 @@ const BACKOFF_MS_MAX = 3_600_000;
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
 const LOSSES_MAX = 10;
 /** The limit for a job that was lost together with other jobs, any of which may have been the cause. */
-const SHARED_LOSSES_MAX = 20;
+export const SHARED_LOSSES_MAX = 20;
+/** A job can cause the stops that it outlasts, as with an unhandled rejection whose handler calls `close`. */
+const STOPS_MAX = 50;
 
 export function fateOfJob(job: StoredJob, setback: Setback, rules: FateRules): Fate {
   switch (setback.kind) {
@@ -48,6 +53,13 @@ export function fateOfJob(job: StoredJob, setback: Setback, rules: FateRules): F
       return toFront(job);
     case 'excused':
       return toFront({ ...job, stopErrors: (job.stopErrors ?? 0) + 1 });
+    case 'outlasted': {
+      const stops = (job.stops ?? 0) + 1;
+      return toFront(
+        { ...job, stops },
+        stops >= STOPS_MAX ? `${stops} consumers stopped while they ran the job` : undefined,
+      );
+    }
     case 'lost': {
       const losses = job.losses + 1;
       const isSpent = losses >= (setback.isAlone ? LOSSES_MAX : SHARED_LOSSES_MAX);
@@ -62,7 +74,7 @@ export function fateOfJob(job: StoredJob, setback: Setback, rules: FateRules): F
       const { message, retryAfterMs } = setback;
       const failed = withFailure(job);
       if (retryAfterMs === Infinity || failed.failures >= attemptsOf(job, rules)) return toDead(failed, message);
-      if (retryAfterMs !== undefined) return { kind: 'retry', job: failed, delayMs: retryAfterMs };
+      if (retryAfterMs !== undefined) return toRetry(failed, rules.backoff, retryAfterMs);
       return toRetry({ ...failed, failedOn: withConsumer(job.failedOn, rules.id) }, rules.backoff);
     }
   }
@@ -89,8 +101,9 @@ function toFront(job: StoredJob, limitError?: string): Fate {
   return error === undefined ? { kind: 'front', job } : toDead(job, error);
 }
 
-function toRetry(job: StoredJob, baseMs: number): Fate {
-  return { kind: 'retry', job, delayMs: backoffDelayMs({ baseMs, maxMs: BACKOFF_MS_MAX }, job.failures) };
+function toRetry(job: StoredJob, baseMs: number, delayMsMin = 0): Fate {
+  const backoffMs = backoffDelayMs({ baseMs, maxMs: BACKOFF_MS_MAX }, job.failures);
+  return { kind: 'retry', job, delayMs: Math.max(backoffMs, delayMsMin) };
 }
 
 function toDead(job: StoredJob, error: string): Fate {

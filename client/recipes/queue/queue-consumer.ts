@@ -3,14 +3,15 @@
  * claims ahead. It starts the jobs in the order of their arrival, whichever slot they are in.
  */
 import { parseCount } from '../../../common/recipes/queue-groups.ts';
-import { encodeConsumer, FIRST_AHEAD_SLOT } from '../../../common/recipes/queue.ts';
+import { encodeConsumer, FIRST_AHEAD_SLOT, type StoredJob } from '../../../common/recipes/queue.ts';
 import { get, put } from '../../api/txn.ts';
 import { ChangeSignal } from '../../calls/change-signal.ts';
 import { pause, waitAtMost } from '../../calls/waiting.ts';
 import { backoffDelayMs } from '../../core/backoff.ts';
 import { isQuorateError } from '../../core/quorate-error.ts';
 import type { Timer } from '../../lib/clock.ts';
-import type { Worker } from '../workers/worker.ts';
+import { onAbort } from '../../lib/on-abort.ts';
+import type { FollowedRange, Worker } from '../workers/worker.ts';
 import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.ts';
 import { QueueAcks } from './queue-acks.ts';
 import { Attempt, type AttemptDeps, type ConsumerSettings, type SlotEnd } from './queue-attempt.ts';
@@ -19,7 +20,7 @@ import { QueueSlots } from './queue-slots.ts';
 import { frontPlace, type QueueStore } from './queue-store.ts';
 import { QueueUpkeep } from './queue-upkeep.ts';
 import type { Arrival } from './slot-state.ts';
-import { DRAIN_MS_MAX, isSuspect, SEPARATION_MS_PER_LOSS, worstSuspects } from './suspects.ts';
+import { DRAIN_MS_MAX, isPrimeSuspect, isSuspect, separationMs, testerOf, worstSuspects } from './suspects.ts';
 
 /** An attempt that has started, and whose end is not stored yet. */
 interface Started<Value> {
@@ -38,6 +39,7 @@ export interface ConsumerStart {
 
 /** How long a slot stays closed after it has deferred a job. */
 const SLOT_PAUSE = { baseMs: 2, maxMs: 1_000 } as const;
+const STOPPED = 'the consumer has stopped';
 
 export class QueueConsumer<Value> {
   readonly #worker: Worker;
@@ -51,6 +53,10 @@ export class QueueConsumer<Value> {
   readonly #started = new Set<Started<Value>>();
   /** The number of running jobs that have lost a consumer. A crash must not add losses to jobs that wait behind them. */
   #runningWithLoss = 0;
+  /** The number of prime suspects that the consumer runs as their tester. */
+  #testedSuspects = 0;
+  /** The records of the queue's consumers. */
+  #consumers: Pick<FollowedRange, 'keys'> = { keys: new Map() };
   /** The group of each slot's latest job. */
   readonly #lastGroups = new Map<number, string | undefined>();
   #backlogSeenAt = 0;
@@ -79,6 +85,7 @@ export class QueueConsumer<Value> {
     const { globalConcurrency } = this.#settings;
     const storedLimit = await this.#announce(false, worker.signal);
     const consumers = worker.follow({ prefix: this.#store.keys.consumers });
+    this.#consumers = consumers;
     void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
     // The other consumers may rely on the upkeep of this one while it waits here.
     if (onLimitStored !== undefined && storedLimit !== globalConcurrency)
@@ -89,7 +96,7 @@ export class QueueConsumer<Value> {
     await worker.spawn(worker.repeat(this.#changes, () => this.#step()));
     this.#waitTimer?.cancel();
     if (isQuorateError(worker.signal.reason, 'CLOSED')) await this.#stop();
-    for (const { attempt } of this.#started) attempt.assignment.end('the consumer has stopped');
+    else this.#leave();
   }
 
   get #takesJobs(): boolean {
@@ -194,13 +201,25 @@ export class QueueConsumer<Value> {
     return new Attempt(this.#attemptDeps, arrival, () => frontPlace((this.#returnToken ??= token), rank));
   }
 
+  /** Returns the ID of the consumer for which `job` must wait, if it is a prime suspect that may not run here now. */
+  #awaitedTester(job: StoredJob): string | undefined {
+    if (!isPrimeSuspect(job) || job.error !== undefined) return undefined;
+    const { id } = this.#settings;
+    const testerId = testerOf(job, this.#consumers.keys)?.id ?? id;
+    return testerId === id && this.#testedSuspects === 0 ? undefined : testerId;
+  }
+
   #start(arrival: Arrival): Promise<unknown> {
     const worker = this.#worker;
+    const testerId = this.#awaitedTester(arrival.job);
     const attempt = this.#take('start', arrival);
     this.#returnToken = arrival.kv.modRevision;
-    const onReturned = this.#countAsRunning(arrival);
+    const onReturned = this.#countAsRunning(arrival, testerId === undefined && isPrimeSuspect(arrival.job));
     // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
-    const running = worker.call(() => attempt.run(onReturned), attempt.task);
+    const running = worker.call(
+      () => (testerId === undefined ? attempt.run(onReturned) : attempt.passToTester(testerId)),
+      attempt.task,
+    );
     const onEnded = (): void => {
       onReturned();
       this.#started.delete(started);
@@ -214,7 +233,7 @@ export class QueueConsumer<Value> {
   }
 
   /** Returns an idempotent function that gives the job's share of `concurrency` to the next job. */
-  #countAsRunning(arrival: Arrival): () => void {
+  #countAsRunning(arrival: Arrival, isTested: boolean): () => void {
     const { slot, kv, job } = arrival;
     const { clock } = this.#worker.deps;
     const startedAt = clock.now();
@@ -225,11 +244,13 @@ export class QueueConsumer<Value> {
     const showsReadyJobs = isFromBacklog && (job.groupId === undefined || job.groupId !== this.#lastGroups.get(slot));
     this.#lastGroups.set(slot, job.groupId);
     this.#runningWithLoss += Number(job.losses > 0);
+    this.#testedSuspects += Number(isTested);
     return () => {
       if (!this.#slots.runs(arrival)) return;
       this.#slots.record('return', arrival);
       this.#ahead.onJob(clock.now() - startedAt, showsReadyJobs && this.#runningWithLoss === 0 && !this.#isPaused);
       this.#runningWithLoss -= Number(job.losses > 0);
+      this.#testedSuspects -= Number(isTested);
       this.#changes.notify();
     };
   }
@@ -284,7 +305,8 @@ export class QueueConsumer<Value> {
   }
 
   #mustSeparate({ slot, job }: Arrival): boolean {
-    return isSuspect(job, this.#settings.concurrency) && this.#uses(slot) && !this.#isRunning(slot);
+    const mayStart = this.#uses(slot) && !this.#isRunning(slot) && this.#awaitedTester(job) === undefined;
+    return mayStart && isSuspect(job, this.#settings.concurrency);
   }
 
   /** Runs a few suspects with all other slots closed, so that a crash counts only against them. */
@@ -301,7 +323,7 @@ export class QueueConsumer<Value> {
     const suspects = await this.#handBackAll(undefined, keepSuspects);
     signal.throwIfAborted();
     const ended = Promise.all(suspects.map((arrival) => this.#start(arrival)));
-    await waitAtMost(deps.clock, SEPARATION_MS_PER_LOSS * (suspects[0]?.job.losses ?? 1), ended, signal);
+    if (suspects[0] !== undefined) await waitAtMost(deps.clock, separationMs(suspects[0].job), ended, signal);
   }
 
   /** Hands back the jobs that have not started. The slot of a started job follows its end, which can take a further job. */
@@ -315,6 +337,26 @@ export class QueueConsumer<Value> {
       await Promise.all([ended, unstarted]);
       await this.#handBackAll([arrival.slot]);
     });
+    const abandon = (): void => {
+      for (const { attempt } of this.#started) attempt.abandon(STOPPED);
+    };
+    // The timeout of `client.close` ends the lease, and the client accepts requests only until the abort listeners have run.
+    const forget = onAbort(worker.lease.signal, abandon);
     await worker.drain(this.#settings.stopTimeout, [unstarted, ...afterEnds]);
+    forget();
+    abandon();
+  }
+
+  /** Ends the attempts without a stop. After an outage, the jobs return before the lease is revoked, which would count a loss. */
+  #leave(): void {
+    const { lease } = this.#worker;
+    const recording = [...this.#started].filter(({ attempt }) => !attempt.isCalling).map(({ ended }) => ended);
+    for (const { attempt } of this.#started) attempt.assignment.end(STOPPED);
+    if (!lease.wasLostInOutage || !lease.wasCutOff) return;
+    const allowRevocation = lease.postponeRevocation();
+    // After an error, the upkeep requeues the jobs.
+    Promise.all(recording)
+      .then(() => this.#slots.vacate())
+      .then(allowRevocation, allowRevocation);
   }
 }

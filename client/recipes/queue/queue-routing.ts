@@ -1,4 +1,4 @@
-/** Passes a job on from a consumer on which it has failed, or whose schema rejects it. */
+/** Passes a job on from a consumer on which it has failed, whose schema rejects it, or that must not run it now. */
 import { decodeConsumer, encodeJob, FIRST_AHEAD_SLOT, slotOf, type StoredJob } from '../../../common/recipes/queue.ts';
 import { cmp, del, get, put } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
@@ -26,11 +26,12 @@ export function deferralMs({ deferrals = 0 }: StoredJob, random: Random): number
   );
 }
 
-/** Reads the consumers that are not stopping, and whose IDs are not in `excluded`. */
+/** Reads the consumers that are not stopping, and whose IDs are not in `excluded`. `only` is the ID of the one that counts. */
 export async function findCandidates(
   worker: Worker,
   { keys, deps }: QueueStore,
   excluded: readonly string[],
+  only?: string,
 ): Promise<Candidates> {
   const read = deps
     .txn()
@@ -40,7 +41,8 @@ export async function findCandidates(
   for (const kv of consumers?.entries ?? []) {
     const record = decodeConsumer(kv.text());
     const lease = kv.key.slice(keys.consumers.length);
-    if (record?.stopping === false && !excluded.includes(record.id ?? lease)) leases.add(lease);
+    const id = record?.id ?? lease;
+    if (record?.stopping === false && !excluded.includes(id) && id === (only ?? id)) leases.add(lease);
   }
   const isCandidate = (kv: KeyValue): boolean => leases.has(kv.lease) && slotOf(kv.text()) < FIRST_AHEAD_SLOT;
   const free = idle?.entries.filter(isCandidate).sort((a, b) => a.modRevision - b.modRevision);

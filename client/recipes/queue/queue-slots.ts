@@ -4,14 +4,17 @@
  */
 import { assert } from '../../../common/assert.ts';
 import { decodeJob, FIRST_AHEAD_SLOT, formatSlot, slotOf } from '../../../common/recipes/queue.ts';
+import { traceWork } from '../../api/tracing.ts';
 import { del, get, type Op } from '../../api/txn.ts';
 import type { WatchBatch } from '../../api/watch.ts';
 import { chunksOf } from '../../lib/chunks.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
 import { RangeMirror } from '../runtime/range-mirror.ts';
+import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.ts';
 import { BATCH_OPS, lost, type Worker } from '../workers/worker.ts';
+import { isUnchanged } from './queue-jobs.ts';
 import type { QueueRotation } from './queue-rotation.ts';
-import type { QueueStore } from './queue-store.ts';
+import { frontPlace, holdsJob, type QueueStore } from './queue-store.ts';
 import { type Arrival, CLOSED, nextState, restingOf, type SlotEvent, type SlotState } from './slot-state.ts';
 
 interface Slot {
@@ -137,12 +140,41 @@ export class QueueSlots {
     return this.#arrivalsOf(found.flat());
   }
 
+  /**
+   * Withdraws all slots of a lease that an outage has ended, and returns their jobs to the queue unchanged. It needs no lease,
+   * and retries until the cluster responds.
+   */
+  async vacate(): Promise<void> {
+    const store = this.#store;
+    const { deps } = store;
+    const retrying = { retryIf: isTransient };
+    for (const slots of chunksOf([...this.#slots.keys()], BATCH_OPS))
+      await commitWithRetries(deps, retrying, deps.txn().then(...this.#withdrawOps(slots)));
+    const range = { prefix: this.#prefix };
+    const { entries, revision } = await withRetries(deps, retrying, (options) =>
+      deps.kv.list(range, { ...options, keysOnly: true }),
+    );
+    for (const { key } of entries.toSorted((a, b) => a.modRevision - b.modRevision)) {
+      const kv = await withRetries(deps, retrying, (options) => deps.kv.get(key, options));
+      if (kv === null) continue;
+      const txn = deps
+        .txn()
+        .if(isUnchanged(kv), holdsJob(kv))
+        .then(del(key), store.write(Buffer.from(kv.value), frontPlace(revision)));
+      if ((await commitWithRetries(deps, retrying, txn)).ok) traceWork('queue.jobs', store.name, 1, 'recovered');
+    }
+  }
+
+  #withdrawOps(slots: readonly number[]): readonly Op<unknown>[] {
+    const deletes = slots.map((slot) => del(`${this.#store.keys.idle}${formatSlot(slot)}/${this.#worker.lease.id}`));
+    return [...deletes, ...this.#rotation.deleteOps(slots)];
+  }
+
   async #withdrawChunk(slots: readonly number[]): Promise<readonly KeyValue[]> {
     const { lease, deps } = this.#worker;
     const reads = slots.map((slot) => get(this.#prefix + formatSlot(slot)));
-    const deletes = slots.map((slot) => del(`${this.#store.keys.idle}${formatSlot(slot)}/${lease.id}`));
     const { results, revision } = await this.#worker.commit(
-      deps.txn().then(...reads, ...deletes, ...this.#rotation.deleteOps(slots)),
+      deps.txn().then(...reads, ...this.#withdrawOps(slots)),
       lease.signal,
     );
     return slots.flatMap((slot, at) => {

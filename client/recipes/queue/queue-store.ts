@@ -1,11 +1,12 @@
 /** Builds the transaction operations that add, move and claim the jobs of a queue. */
 import { encodeJob, formatDueTime, queueKeys, type QueueKeys, type StoredJob } from '../../../common/recipes/queue.ts';
 import { traceWork } from '../../api/tracing.ts';
-import { Op } from '../../api/txn.ts';
+import { cmp, type Condition, Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import { type TimeLeft, timeLeft } from '../../calls/waiting.ts';
 import type { LeaseId } from '../../core/ids.ts';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
 import type { AddResult, TxnOp } from '../../wire/txn-wire.ts';
 import { fetchTime, knownTime } from '../runtime/known-time.ts';
 import type { WorkDeps, Worker } from '../workers/worker.ts';
@@ -40,6 +41,11 @@ const FRESH_MS = 1_000;
 export function frontPlace(token: number, rank = 0): string {
   const [first, second] = [Number.MAX_SAFE_INTEGER - token, rank].map((part) => String(part).padStart(16, '0'));
   return `${BACK}+-${first}-${second}-`;
+}
+
+/** For a write that can outlast its consumer. After a rollback of the cluster, another job can have the same token. */
+export function holdsJob({ key, value }: KeyValue): Condition {
+  return cmp(key).value.equals(value);
 }
 
 export class QueueStore {

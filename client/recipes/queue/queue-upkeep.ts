@@ -4,10 +4,11 @@ import { traceWork } from '../../api/tracing.ts';
 import { cmp, type Condition, del, get } from '../../api/txn.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
 import { repairGroups } from './group-repair.ts';
-import { type FateRules, fateOfJob } from './job-fate.ts';
+import { type FateRules, fateOfJob, type Setback } from './job-fate.ts';
 import { isUnchanged } from './queue-jobs.ts';
 import { QueueScheduler } from './queue-scheduler.ts';
 import { BACK, frontPlace, type QueueStore } from './queue-store.ts';
+import { testerOf } from './suspects.ts';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.ts';
 
 /** The delayed jobs that one transaction requeues. Each takes two operations, and is sent again with its payload. */
@@ -26,6 +27,8 @@ export class QueueUpkeep {
   /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
   #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
   #isOldest = false;
+  /** The last record of each consumer that lives, or that has left since the last recovery of jobs. */
+  readonly #records = new Map<string, KeyValue>();
   /** The revision of the consumer list for which the jobs of dead consumers were last requeued. */
   #recoveredAt = 0;
   /** No delayed job has a lower key, so a read skips the deleted keys before it. Undefined if there is no such job. */
@@ -55,11 +58,13 @@ export class QueueUpkeep {
     const { keys, revision } = this.#consumers;
     const own = keys.get(this.#consumerKey(this.#worker.lease.id));
     if (own === undefined) throw lost('the key of the consumer was deleted');
+    if (revision > this.#recoveredAt) for (const [key, kv] of keys) this.#records.set(key, kv);
     if (!this.#isOldest) {
       const isAhead = (kv: KeyValue): boolean =>
         kv.createRevision < own.createRevision && decodeConsumer(kv.text())?.stopping === false;
       if (keys.values().some(isAhead)) {
         this.#outage = undefined;
+        this.#forget(this.#departed());
         return undefined;
       }
       this.#isOldest = true;
@@ -85,6 +90,7 @@ export class QueueUpkeep {
     const worker = this.#worker;
     const { kv } = worker.deps;
     const prefix = this.#store.keys.active;
+    const departed = this.#departed();
     const read = worker.deps.txn().then(get({ prefix }, { keysOnly: true }), get(this.#store.keys.limit));
     const { results, revision } = await worker.commit(read);
     const [{ entries } = { entries: [] }, limit] = results;
@@ -97,13 +103,33 @@ export class QueueUpkeep {
       if (this.#outage !== undefined && consumer !== this.#outage.ownKey && modRevision < joinedAt) continue;
       const active = this.#consumers.keys.has(consumer) ? null : await worker.send((options) => kv.get(key, options));
       if (active === null) continue;
-      const fate = fateOfJob(decodeJob(active), { kind: 'lost', isAlone: jobCounts.get(consumer) === 1 }, this.#rules);
+      const job = decodeJob(active);
+      const fate = fateOfJob(job, this.#setbackOf(job, consumer, jobCounts.get(consumer) === 1), this.#rules);
       // The consumer may be too new for the local list.
       const isMoved = await this.#move([[active, fate.job]], place, cmp(consumer).absent());
       if (isMoved) traceWork('queue.jobs', this.#store.name, 1, fate.kind === 'dead' ? 'dead' : 'recovered');
     }
+    if (this.#outage === undefined) this.#forget(departed);
     // A consumer that has left may have raised the limit, or lost a job to an operator, without filling the free slots.
     if (limit !== null) await this.#store.fillSlots(worker);
+  }
+
+  #setbackOf(job: StoredJob, consumer: string, isAlone: boolean): Setback {
+    const record = this.#records.get(consumer);
+    if (record === undefined) return { kind: 'lost', isAlone };
+    // The process was killed before its stop had ended, or its request to hand the job back has failed.
+    if (decodeConsumer(record.text())?.stopping === true) return { kind: 'outlasted' };
+    // A prime suspect was only passing through any consumer that is younger than its tester.
+    const hasOlderTester = (testerOf(job, this.#consumers.keys)?.joinedAt ?? Infinity) < record.createRevision;
+    return hasOlderTester ? { kind: 'interrupted' } : { kind: 'lost', isAlone };
+  }
+
+  #departed(): readonly string[] {
+    return [...this.#records.keys()].filter((key) => !this.#consumers.keys.has(key));
+  }
+
+  #forget(consumers: readonly string[]): void {
+    for (const key of consumers) this.#records.delete(key);
   }
 
   async #watchDelayed(): Promise<void> {

@@ -5,7 +5,7 @@ import {
   isGroup,
   QUEUE_LIMIT_MAX,
 } from '../../../common/recipes/queue-groups.ts';
-import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
+import { countAttempts, decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
 import type { Lease } from '../../api/lease.ts';
 import type { StandardSchema } from '../../api/standard-schema.ts';
 import type { Op } from '../../api/txn.ts';
@@ -284,12 +284,13 @@ export class Queue<Input, Output = Input> {
     const { signal, timeout } = options;
     const prefix = this.#store.keys.dead;
     for await (const kv of this.#store.deps.kv.scan({ prefix }, { signal, timeout })) {
-      const { groupId, failures, losses, error = '', payload } = decodeJob(kv);
+      const job = decodeJob(kv);
+      const { groupId, error = '', payload } = job;
       const [id = ''] = kv.key.slice(prefix.length).split('/');
       yield {
         id,
         ...(groupId !== undefined && { group: groupOfId(groupId) }),
-        attempts: failures + losses,
+        attempts: countAttempts(job),
         error,
         payload,
       };
