@@ -95,6 +95,8 @@ export interface ClientDeps extends LeaseDeps {
   readonly isExactlyOnce: () => boolean;
   /** Identifies this process as the holder of locks and in the run history of schedules. */
   readonly instance: string;
+  /** True with `leaseRenewer: 'worker'`. */
+  readonly renewsInWorker?: boolean;
   readonly stats: () => CallerStats;
   readonly abandon: (detail: string | undefined) => void;
   /** Settles when the in-process member has stopped. Undefined for network connections. */

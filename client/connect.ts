@@ -496,6 +496,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     markWatchStart: () => watchStarts.mark(),
     isExactlyOnce,
     leaseKeeper,
+    renewsInWorker: deps.renewer !== undefined,
     onLeaseEvent(event, isUnused) {
       leaseChannel.publish(event);
       const warning = leaseWarning(event);

@@ -152,6 +152,7 @@ const expected: Record<string, () => number[]> = {
     constant('recipes/queue/job-fate', 'LOSSES_MAX', 'client'),
     constant('recipes/queue/job-fate', 'SHARED_LOSSES_MAX', 'client'),
   ],
+  'Stops that a job outlasts': () => [constant('recipes/queue/job-fate', 'STOPS_MAX', 'client')],
   "History that a feed's cursor retains": () => [constant('member/maintenance/auto-compaction', 'HOLD_FACTOR')],
   "Restarts that a feed's sink requests": () => [constant('recipes/feed/feed', 'SINK_RESTARTS_MAX', 'client')],
   'Invalid result that `once` keeps': () => [constant('recipes/data/once-record', 'KEPT_BYTES_MAX', 'client')],

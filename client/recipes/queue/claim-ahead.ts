@@ -11,6 +11,8 @@ export const TIMER_DELAY_MS_MAX = 40;
 export const BACKLOG_GAP_MS_MAX = 1_000;
 /** The most slots of a consumer that claims ahead: four full transactions of acknowledgements. */
 export const SLOTS_MAX = 128;
+/** Bounds the payloads that are claimed ahead, because a hand-back writes them again, also into the reserve of a full store. */
+const BYTES_MAX = 2 * 1024 * 1024;
 /** The number of short jobs in a row after which a consumer starts to claim ahead. */
 const STREAK_MIN = 16;
 /** The weight of a new sample in the means of the durations. */
@@ -22,6 +24,8 @@ export class ClaimAhead {
   #slots = 0;
   #streak = 0;
   #jobMs = 0;
+  /** The size of the largest recent payload. */
+  #jobBytes = 0;
   #roundTripMs = 0;
 
   constructor(concurrency: number, globalConcurrency = Infinity) {
@@ -39,7 +43,8 @@ export class ClaimAhead {
   }
 
   /** Records a job that has held one of the `concurrency` places for `ms`. Only a job from a backlog `counts`. */
-  onJob(ms: number, counts: boolean): void {
+  onJob(ms: number, bytes: number, counts: boolean): void {
+    this.#jobBytes = Math.max(bytes, (1 - SAMPLE_WEIGHT) * this.#jobBytes);
     this.#jobMs += SAMPLE_WEIGHT * (ms - this.#jobMs);
     if (this.#jobMs >= this.#roundTripMs) this.#streak = 0;
     else if (counts) this.#streak += 1;
@@ -47,7 +52,7 @@ export class ClaimAhead {
     const isStep = this.#streak >= STREAK_MIN && this.#streak >= 2 * this.#slots;
     if (!isStep) return;
     const jobsPerRoundTrip = (this.#concurrency * Math.min(this.#roundTripMs, WAIT_MS_MAX / 2)) / this.#jobMs;
-    const wanted = Math.min(this.#streak, Math.floor(jobsPerRoundTrip), this.#slotsMax);
+    const wanted = Math.floor(Math.min(this.#streak, jobsPerRoundTrip, BYTES_MAX / this.#jobBytes, this.#slotsMax));
     this.#slots = Math.max(this.#slots, wanted);
   }
 

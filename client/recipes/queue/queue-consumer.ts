@@ -11,11 +11,12 @@ import { backoffDelayMs } from '../../core/backoff.ts';
 import { isQuorateError } from '../../core/quorate-error.ts';
 import type { Timer } from '../../lib/clock.ts';
 import { onAbort } from '../../lib/on-abort.ts';
-import type { FollowedRange, Worker } from '../workers/worker.ts';
+import { ALARM_PAUSE_MS, type FollowedRange, type Worker } from '../workers/worker.ts';
 import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.ts';
 import { QueueAcks } from './queue-acks.ts';
 import { Attempt, type AttemptDeps, type ConsumerSettings, type SlotEnd } from './queue-attempt.ts';
 import { QueueRotation } from './queue-rotation.ts';
+import { isStoreFull } from './queue-routing.ts';
 import { QueueSlots } from './queue-slots.ts';
 import { frontPlace, type QueueStore } from './queue-store.ts';
 import { QueueUpkeep } from './queue-upkeep.ts';
@@ -61,6 +62,8 @@ export class QueueConsumer<Value> {
   readonly #lastGroups = new Map<number, string | undefined>();
   #backlogSeenAt = 0;
   #waitTimer: Timer | undefined;
+  /** Until this time, the store counts as full: the consumer claims nothing ahead, and keeps the jobs that wait. */
+  #fullUntil = -Infinity;
   /** True while the consumer withdraws its slots, and neither starts nor takes jobs. */
   #isPaused = false;
   #deferralsInARow = 0;
@@ -142,12 +145,14 @@ export class QueueConsumer<Value> {
     for (const arrival of arrivals.values()) {
       const { slot, job } = arrival;
       if (job.losses === 0) continue;
-      if (this.#ahead.slots > 0 || !this.#uses(slot)) return this.#pauseFor(() => this.#handBackAll());
+      const isClaimedAhead = this.#ahead.slots > 0 || !this.#uses(slot);
+      if (isClaimedAhead && this.#worker.deps.clock.now() >= this.#fullUntil)
+        return this.#pauseFor(() => this.#endWait());
       if (this.#mustSeparate(arrival)) return this.#pauseFor(() => this.#separate());
     }
     // Functions that block the event loop would run one after the other, and the timer would never fire between them.
     if (this.#ahead.slots > 0 && this.#worker.deps.clock.now() > this.#handBackAt() + TIMER_DELAY_MS_MAX)
-      return this.#pauseFor(() => this.#handBackAll());
+      return this.#pauseFor(() => this.#endWait());
     for (const arrival of arrivals.values()) {
       if (this.#slots.runningCount >= this.#settings.concurrency) break;
       if (!this.#isRunning(arrival.slot)) void this.#start(arrival);
@@ -162,7 +167,8 @@ export class QueueConsumer<Value> {
     const aheadEndsAt = claimsAhead ? this.#backlogSeenAt + BACKLOG_GAP_MS_MAX : Infinity;
     // A job whose function has committed `ackOp` keeps the next job of its own slot, which costs no further writes.
     for (const { slot, arrivedAt } of this.#slots.arrivals.values())
-      if (claimsAhead || !this.#isRunning(slot)) return Math.min(arrivedAt + WAIT_MS_MAX, aheadEndsAt);
+      if (claimsAhead || !this.#isRunning(slot))
+        return Math.max(Math.min(arrivedAt + WAIT_MS_MAX, aheadEndsAt), this.#fullUntil);
     return aheadEndsAt;
   }
 
@@ -174,7 +180,7 @@ export class QueueConsumer<Value> {
     const check = (): void => {
       this.#waitTimer = undefined;
       if (!this.#takesJobs) return;
-      if (this.#handBackAt() <= clock.now()) this.#pauseFor(() => this.#handBackAll());
+      if (this.#handBackAt() <= clock.now()) this.#pauseFor(() => this.#endWait());
       else this.#startWaitTimer();
     };
     // A job that arrives meanwhile has an earlier deadline than the end of the backlog.
@@ -235,20 +241,26 @@ export class QueueConsumer<Value> {
   /** Returns an idempotent function that gives the job's share of `concurrency` to the next job. */
   #countAsRunning(arrival: Arrival, isTested: boolean): () => void {
     const { slot, kv, job } = arrival;
-    const { clock } = this.#worker.deps;
+    const { clock, renewsInWorker } = this.#worker.deps;
     const startedAt = clock.now();
     // A key that is written again shows that an acknowledgement has found a further job.
     const isFromBacklog = kv.version > 1;
     if (isFromBacklog) this.#backlogSeenAt = startedAt;
     // The next job of the same group stays in the slot only if no other job is ready, so further slots would stay empty.
     const showsReadyJobs = isFromBacklog && (job.groupId === undefined || job.groupId !== this.#lastGroups.get(slot));
+    // With leaseRenewer 'worker', the client expects functions that block the event loop, and so prevent a hand-back.
+    const mayClaimAhead = showsReadyJobs && renewsInWorker !== true && startedAt >= this.#fullUntil;
     this.#lastGroups.set(slot, job.groupId);
     this.#runningWithLoss += Number(job.losses > 0);
     this.#testedSuspects += Number(isTested);
     return () => {
       if (!this.#slots.runs(arrival)) return;
       this.#slots.record('return', arrival);
-      this.#ahead.onJob(clock.now() - startedAt, showsReadyJobs && this.#runningWithLoss === 0 && !this.#isPaused);
+      this.#ahead.onJob(
+        clock.now() - startedAt,
+        job.payload.length,
+        mayClaimAhead && this.#runningWithLoss === 0 && !this.#isPaused,
+      );
       this.#runningWithLoss -= Number(job.losses > 0);
       this.#testedSuspects -= Number(isTested);
       this.#changes.notify();
@@ -287,21 +299,40 @@ export class QueueConsumer<Value> {
     });
   }
 
+  /** Hands back the jobs that wait. On a full store they stay, because their copies would use up its reserve. */
+  async #endWait(): Promise<void> {
+    const [arrivals, isFull] = await Promise.all([
+      this.#withdraw(this.#slots.listOpen()),
+      this.#slots.arrivals.size > 0 && isStoreFull(this.#worker, this.#store),
+    ]);
+    if (isFull) this.#fullUntil = this.#worker.deps.clock.now() + ALARM_PAUSE_MS;
+    else await this.#handBack(arrivals);
+  }
+
   /** Withdraws `slots`, and hands back the jobs that have not started, except for those that `keep` selects. */
   async #handBackAll(
     slots: readonly number[] = this.#slots.listOpen(),
     keep: (arrivals: readonly Arrival[]) => readonly Arrival[] = () => [],
   ): Promise<readonly Arrival[]> {
+    const arrivals = await this.#withdraw(slots);
+    const kept = keep(arrivals.filter((arrival) => this.#slots.isNew(arrival)));
+    await this.#handBack(arrivals.filter((arrival) => !kept.includes(arrival)));
+    return kept;
+  }
+
+  #withdraw(slots: readonly number[]): Promise<readonly Arrival[]> {
     // The acknowledgements that are not sent yet can take further jobs.
     this.#attemptDeps.acks.flush();
-    const arrivals = (await this.#slots.withdraw(slots)).filter((arrival) => this.#slots.isNew(arrival));
-    const kept = keep(arrivals);
+    return this.#slots.withdraw(slots);
+  }
+
+  /** A stop can withdraw the same slots concurrently, and hand their jobs back first. */
+  #handBack(arrivals: readonly Arrival[]): Promise<unknown> {
     const handBack = async (arrival: Arrival): Promise<void> => {
       await this.#take('handBack', arrival).handBack();
       this.#slots.record('endClosed', arrival);
     };
-    await Promise.all(arrivals.filter((arrival) => !kept.includes(arrival)).map(handBack));
-    return kept;
+    return Promise.all(arrivals.filter((arrival) => this.#slots.isNew(arrival)).map(handBack));
   }
 
   #mustSeparate({ slot, job }: Arrival): boolean {

@@ -68,6 +68,11 @@ export async function transfer(
   return result !== undefined && (result.ok || result.results[0]?.modRevision !== from.modRevision);
 }
 
+/** Detects a NOSPACE alarm, which refuses a transaction for a write in either branch. The write itself never runs. */
+export async function isStoreFull(worker: Worker, { keys, deps }: QueueStore): Promise<boolean> {
+  return (await commitUnlessFull(worker, deps.txn().else(put(`${keys.prefix}probe`, '')))) === undefined;
+}
+
 /** Commits an optional write. Returns undefined on a full store, where waiting would keep the queue from draining. */
 export function commitUnlessFull<Result>(
   worker: Worker,

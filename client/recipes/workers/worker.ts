@@ -46,6 +46,8 @@ export interface WorkDeps extends RecipeDeps {
   readonly memberWallTime: () => number | undefined;
   /** @internal */
   readonly reports?: WorkReports;
+  /** True with `leaseRenewer: 'worker'`. */
+  readonly renewsInWorker?: boolean;
   /** Names this process to operators. */
   readonly instance: string;
 }

@@ -2,9 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Client, Job } from '../../../../client/index.ts';
+import { ClaimAhead } from '../../../../client/recipes/queue/claim-ahead.ts';
 import { decodeJob, queueKeys } from '../../../../common/recipes/queue.ts';
 import { never, startWithClients, waitFor } from '../../fixture.ts';
-import { countCommands } from '../../fixture-internals.ts';
+import { changeAlarm, countCommands } from '../../fixture-internals.ts';
 
 const KEYS = queueKeys('jobs');
 const queueOf = (client: Client) => client.queue('jobs', { value: z.number() });
@@ -148,6 +149,35 @@ describe('a consumer of short jobs', () => {
     await cluster.advance(5_000);
     expect([repeated.sort(), [...heldCounts]]).toEqual([claimed.sort(), [1]]);
     expect(await queue.stats()).toMatchObject({ ready: 0, active: 0 });
+  });
+
+  it('keeps the jobs behind a slow job while the store is full, and hands them back afterward', async () => {
+    const { cluster, client, other, queue, started } = await withBacklog(LATE_JOB + 20);
+    await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
+    void queueOf(client).process(({ value }) => (started.push(value) > LATE_JOB ? never() : undefined));
+    await cluster.advance(8_000);
+    expect(await queue.stats()).toMatchObject({ ready: 0, active: 20 });
+    await changeAlarm(cluster, 'DEACTIVATE', 'NOSPACE');
+    await cluster.advance(6_000);
+    expect([await queue.stats(), await other.kv.get(`${KEYS.prefix}probe`)]).toMatchObject([
+      { ready: 19, active: 1 },
+      null,
+    ]);
+  });
+
+  it('drains a full store in order, although some jobs are slow', async () => {
+    const { cluster, client, queue, sleep, started } = await withBacklog(400);
+    await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
+    void queueOf(client).process(({ value }) => (started.push(value) % 50 === 0 ? sleep(120) : undefined));
+    await cluster.advance(10_000);
+    expect([started, await queue.stats()]).toMatchObject([upTo(400), { ready: 0, active: 0 }]);
+  });
+
+  it('claims at most 2 MiB of large jobs ahead', () => {
+    const ahead = new ClaimAhead(1);
+    ahead.onRoundTrip(10);
+    for (let job = 0; job < LATE_JOB; job += 1) ahead.onJob(0, 100_000, true);
+    expect(ahead.slots).toBe(20);
   });
 
   it('claims no more jobs than globalConcurrency', async () => {

@@ -1,7 +1,8 @@
-/** Virtual time cannot pass inside a function, so this test uses the real clock. */
+/** Virtual time cannot pass inside a function, and a renewer thread needs a network, so these tests use the real clock. */
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../../client/index.ts';
 import { startServer } from '../../../../server/index.ts';
+import { serveMember } from '../../../server/rpc/served-member.ts';
 
 const JOBS = 3_000;
 
@@ -25,4 +26,21 @@ it('a consumer hands back the jobs that it has claimed ahead after one function 
   expect(await blockedInARow.promise).toBe(1);
   stop.abort();
   await processing;
+});
+
+it("a consumer with leaseRenewer 'worker' claims nothing ahead", { timeout: 120_000 }, async () => {
+  const { port } = await serveMember();
+  const client = await connect(`127.0.0.1:${port}`, {
+    leaseRenewer: 'worker',
+    timeout: 30_000,
+    connectTimeout: 30_000,
+  });
+  onTestFinished(() => client.close());
+  const queue = client.queue<number>('jobs');
+  await Promise.all(Array.from({ length: 100 }, (_, value) => queue.add(value)));
+  const held = Promise.withResolvers<number>();
+  void queue.process(async ({ value }) => {
+    if (value === 60) held.resolve((await queue.stats()).active);
+  });
+  expect(await held.promise).toBe(1);
 });
