@@ -13,8 +13,10 @@ export interface StoredJob {
   readonly groupId?: string | undefined;
   /** The attempts that ended with an error. */
   readonly failures: number;
-  /** The attempts whose consumer died or lost its lease. */
+  /** The attempts whose consumer died, or lost its lease while the cluster served. */
   readonly losses: number;
+  /** The attempts that outlasted the stop of their consumer. */
+  readonly stops?: number | undefined;
   /** The IDs of the consumers on which the job has failed. */
   readonly failedOn?: readonly string[] | undefined;
   /** The IDs of the consumers that could not decode the job. */
@@ -107,6 +109,11 @@ export function groupIdOfReady(key: string, ready: string): string | undefined {
   return key.slice(ready.length).split('/')[1];
 }
 
+/** Returns the number of a job's earlier attempts, which `job.attempt` continues. */
+export function countAttempts({ failures, losses, stops = 0 }: Omit<StoredJob, 'payload'>): number {
+  return failures + losses + stops;
+}
+
 /** Whether a job that is no dead letter has failed so often that its group counts as blocked. */
 export function isFailingHead({
   groupId,
@@ -153,9 +160,19 @@ export function queueKeys(name: string, namespace = ''): QueueKeys {
   };
 }
 
-export function encodeJob({ id, groupId, failures, losses, error, lastError, payload, ...routing }: StoredJob): Buffer {
+export function encodeJob({
+  id,
+  groupId,
+  failures,
+  losses,
+  stops,
+  error,
+  lastError,
+  payload,
+  ...routing
+}: StoredJob): Buffer {
   const rest = error === undefined ? routing : { error: error.slice(0, ERROR_LENGTH_MAX) };
-  const fields = { id, failures, losses, ...rest };
+  const fields = { id, failures, losses, stops, ...rest };
   const header = JSON.stringify(error === undefined && lastError !== undefined ? withError(fields, lastError) : fields);
   return Buffer.concat([Buffer.from(`${groupId === undefined ? header : withGroupId(header, groupId)}\n`), payload]);
 }
@@ -180,6 +197,7 @@ export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | unde
     id,
     failures,
     losses,
+    stops,
     error,
     failedOn,
     rejectedBy,
@@ -195,6 +213,7 @@ export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | unde
     groupId: storedGroupId(line),
     failures,
     losses,
+    stops: decodeCount(stops),
     failedOn: decodeIds(failedOn),
     rejectedBy: decodeIds(rejectedBy),
     deferrals: decodeCount(deferrals),

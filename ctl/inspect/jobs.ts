@@ -4,6 +4,7 @@ import { isName } from '../../common/recipes/fields.ts';
 import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, parseCount } from '../../common/recipes/queue-groups.ts';
 import { holdCauseOf } from '../../common/recipes/queue-holds.ts';
 import {
+  countAttempts,
   decodeConsumer,
   ERROR_LENGTH_MAX,
   FIRST_AHEAD_SLOT,
@@ -319,7 +320,7 @@ async function describeJobs(
       blocksGroup: (state === 'dead' ? headKey === fullKey : job && isFailingHead(job)) || undefined,
       lastError: job?.lastError,
       isClaimedAhead: (state === 'active' && slotOf(fullKey) >= FIRST_AHEAD_SLOT) || undefined,
-      attempt: job && job.failures + job.losses + Number(state !== 'dead'),
+      attempt: job && countAttempts(job) + Number(state !== 'dead'),
       token,
       ageMs: ages[index],
       lease,

@@ -3,25 +3,27 @@
  * claims ahead. It starts the jobs in the order of their arrival, whichever slot they are in.
  */
 import { parseCount } from '../../../common/recipes/queue-groups.ts';
-import { encodeConsumer, FIRST_AHEAD_SLOT } from '../../../common/recipes/queue.ts';
+import { encodeConsumer, FIRST_AHEAD_SLOT, type StoredJob } from '../../../common/recipes/queue.ts';
 import { get, put } from '../../api/txn.ts';
 import { ChangeSignal } from '../../calls/change-signal.ts';
 import { pause, waitAtMost } from '../../calls/waiting.ts';
 import { backoffDelayMs } from '../../core/backoff.ts';
 import { isQuorateError } from '../../core/quorate-error.ts';
 import type { Timer } from '../../lib/clock.ts';
+import { onAbort } from '../../lib/on-abort.ts';
 import { RangeMirror } from '../runtime/range-mirror.ts';
-import type { Worker } from '../workers/worker.ts';
+import { ALARM_PAUSE_MS, type FollowedRange, type Worker } from '../workers/worker.ts';
 import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.ts';
 import { QueueAcks } from './queue-acks.ts';
 import { Attempt, type AttemptDeps, type ConsumerSettings, type SlotEnd } from './queue-attempt.ts';
 import { QueueHolds } from './queue-holds.ts';
 import { QueueRotation } from './queue-rotation.ts';
+import { isStoreFull } from './queue-routing.ts';
 import { QueueSlots } from './queue-slots.ts';
 import { frontPlace, type QueueStore } from './queue-store.ts';
 import { QueueUpkeep } from './queue-upkeep.ts';
 import type { Arrival } from './slot-state.ts';
-import { DRAIN_MS_MAX, isSuspect, SEPARATION_MS_PER_LOSS, worstSuspects } from './suspects.ts';
+import { DRAIN_MS_MAX, isPrimeSuspect, isSuspect, separationMs, testerOf, worstSuspects } from './suspects.ts';
 
 /** An attempt that has started, and whose end is not stored yet. */
 interface Started<Value> {
@@ -40,6 +42,7 @@ export interface ConsumerStart {
 
 /** How long a slot stays closed after it has deferred a job. */
 const SLOT_PAUSE = { baseMs: 2, maxMs: 1_000 } as const;
+const STOPPED = 'the consumer has stopped';
 
 export class QueueConsumer<Value> {
   readonly #worker: Worker;
@@ -53,10 +56,16 @@ export class QueueConsumer<Value> {
   readonly #started = new Set<Started<Value>>();
   /** The number of running jobs that have lost a consumer. A crash must not add losses to jobs that wait behind them. */
   #runningWithLoss = 0;
+  /** The number of prime suspects that the consumer runs as their tester. */
+  #testedSuspects = 0;
+  /** The records of the queue's consumers. */
+  #consumers: Pick<FollowedRange, 'keys'> = { keys: new Map() };
   /** The group of each slot's latest job. */
   readonly #lastGroups = new Map<number, string | undefined>();
   #backlogSeenAt = 0;
   #waitTimer: Timer | undefined;
+  /** Until this time, the store counts as full: the consumer claims nothing ahead, and keeps the jobs that wait. */
+  #fullUntil = -Infinity;
   /** True while the consumer withdraws its slots, and neither starts nor takes jobs. */
   #isPaused = false;
   #deferralsInARow = 0;
@@ -93,6 +102,7 @@ export class QueueConsumer<Value> {
       consumers.changes.notify();
       this.#attemptDeps.holds.wake();
     });
+    this.#consumers = consumers;
     void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
     void worker.spawn(this.#attemptDeps.holds.run(consumers));
     // The other consumers may rely on the upkeep of this one while it waits here.
@@ -104,7 +114,7 @@ export class QueueConsumer<Value> {
     await worker.spawn(worker.repeat(this.#changes, () => this.#step()));
     this.#waitTimer?.cancel();
     if (isQuorateError(worker.signal.reason, 'CLOSED')) await this.#stop();
-    for (const { attempt } of this.#started) attempt.assignment.end('the consumer has stopped');
+    else this.#leave();
   }
 
   get #takesJobs(): boolean {
@@ -151,12 +161,14 @@ export class QueueConsumer<Value> {
     for (const arrival of arrivals.values()) {
       const { slot, job } = arrival;
       if (job.losses === 0) continue;
-      if (this.#ahead.slots > 0 || !this.#uses(slot)) return this.#pauseFor(() => this.#handBackAll());
+      const isClaimedAhead = this.#ahead.slots > 0 || !this.#uses(slot);
+      if (isClaimedAhead && this.#worker.deps.clock.now() >= this.#fullUntil)
+        return this.#pauseFor(() => this.#endWait());
       if (this.#mustSeparate(arrival)) return this.#pauseFor(() => this.#separate());
     }
     // Functions that block the event loop would run one after the other, and the timer would never fire between them.
     if (this.#ahead.slots > 0 && this.#worker.deps.clock.now() > this.#handBackAt() + TIMER_DELAY_MS_MAX)
-      return this.#pauseFor(() => this.#handBackAll());
+      return this.#pauseFor(() => this.#endWait());
     for (const arrival of arrivals.values()) {
       if (this.#slots.runningCount >= this.#settings.concurrency) break;
       if (!this.#isRunning(arrival.slot)) void this.#start(arrival);
@@ -171,7 +183,8 @@ export class QueueConsumer<Value> {
     const aheadEndsAt = claimsAhead ? this.#backlogSeenAt + BACKLOG_GAP_MS_MAX : Infinity;
     // A job whose function has committed `ackOp` keeps the next job of its own slot, which costs no further writes.
     for (const { slot, arrivedAt } of this.#slots.arrivals.values())
-      if (claimsAhead || !this.#isRunning(slot)) return Math.min(arrivedAt + WAIT_MS_MAX, aheadEndsAt);
+      if (claimsAhead || !this.#isRunning(slot))
+        return Math.max(Math.min(arrivedAt + WAIT_MS_MAX, aheadEndsAt), this.#fullUntil);
     return aheadEndsAt;
   }
 
@@ -183,7 +196,7 @@ export class QueueConsumer<Value> {
     const check = (): void => {
       this.#waitTimer = undefined;
       if (!this.#takesJobs) return;
-      if (this.#handBackAt() <= clock.now()) this.#pauseFor(() => this.#handBackAll());
+      if (this.#handBackAt() <= clock.now()) this.#pauseFor(() => this.#endWait());
       else this.#startWaitTimer();
     };
     // A job that arrives meanwhile has an earlier deadline than the end of the backlog.
@@ -210,13 +223,25 @@ export class QueueConsumer<Value> {
     return new Attempt(this.#attemptDeps, arrival, () => frontPlace((this.#returnToken ??= token), rank));
   }
 
+  /** Returns the ID of the consumer for which `job` must wait, if it is a prime suspect that may not run here now. */
+  #awaitedTester(job: StoredJob): string | undefined {
+    if (!isPrimeSuspect(job) || job.error !== undefined) return undefined;
+    const { id } = this.#settings;
+    const testerId = testerOf(job, this.#consumers.keys)?.id ?? id;
+    return testerId === id && this.#testedSuspects === 0 ? undefined : testerId;
+  }
+
   #start(arrival: Arrival): Promise<unknown> {
     const worker = this.#worker;
+    const testerId = this.#awaitedTester(arrival.job);
     const attempt = this.#take('start', arrival);
     this.#returnToken = arrival.kv.modRevision;
-    const onReturned = this.#countAsRunning(arrival);
+    const onReturned = this.#countAsRunning(arrival, testerId === undefined && isPrimeSuspect(arrival.job));
     // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
-    const running = worker.call(() => attempt.run(onReturned), attempt.task);
+    const running = worker.call(
+      () => (testerId === undefined ? attempt.run(onReturned) : attempt.passToTester(testerId)),
+      attempt.task,
+    );
     const onEnded = (): void => {
       onReturned();
       this.#started.delete(started);
@@ -230,22 +255,30 @@ export class QueueConsumer<Value> {
   }
 
   /** Returns an idempotent function that gives the job's share of `concurrency` to the next job. */
-  #countAsRunning(arrival: Arrival): () => void {
+  #countAsRunning(arrival: Arrival, isTested: boolean): () => void {
     const { slot, kv, job } = arrival;
-    const { clock } = this.#worker.deps;
+    const { clock, renewsInWorker } = this.#worker.deps;
     const startedAt = clock.now();
     // A key that is written again shows that an acknowledgement has found a further job.
     const isFromBacklog = kv.version > 1;
     if (isFromBacklog) this.#backlogSeenAt = startedAt;
     // The next job of the same group stays in the slot only if no other job is ready, so further slots would stay empty.
     const showsReadyJobs = isFromBacklog && (job.groupId === undefined || job.groupId !== this.#lastGroups.get(slot));
+    // With leaseRenewer 'worker', the client expects functions that block the event loop, and so prevent a hand-back.
+    const mayClaimAhead = showsReadyJobs && renewsInWorker !== true && startedAt >= this.#fullUntil;
     this.#lastGroups.set(slot, job.groupId);
     this.#runningWithLoss += Number(job.losses > 0);
+    this.#testedSuspects += Number(isTested);
     return () => {
       if (!this.#slots.runs(arrival)) return;
       this.#slots.record('return', arrival);
-      this.#ahead.onJob(clock.now() - startedAt, showsReadyJobs && this.#runningWithLoss === 0 && !this.#isPaused);
+      this.#ahead.onJob(
+        clock.now() - startedAt,
+        job.payload.length,
+        mayClaimAhead && this.#runningWithLoss === 0 && !this.#isPaused,
+      );
       this.#runningWithLoss -= Number(job.losses > 0);
+      this.#testedSuspects -= Number(isTested);
       this.#changes.notify();
     };
   }
@@ -282,25 +315,45 @@ export class QueueConsumer<Value> {
     });
   }
 
+  /** Hands back the jobs that wait. On a full store they stay, because their copies would use up its reserve. */
+  async #endWait(): Promise<void> {
+    const [arrivals, isFull] = await Promise.all([
+      this.#withdraw(this.#slots.listOpen()),
+      this.#slots.arrivals.size > 0 && isStoreFull(this.#worker, this.#store),
+    ]);
+    if (isFull) this.#fullUntil = this.#worker.deps.clock.now() + ALARM_PAUSE_MS;
+    else await this.#handBack(arrivals);
+  }
+
   /** Withdraws `slots`, and hands back the jobs that have not started, except for those that `keep` selects. */
   async #handBackAll(
     slots: readonly number[] = this.#slots.listOpen(),
     keep: (arrivals: readonly Arrival[]) => readonly Arrival[] = () => [],
   ): Promise<readonly Arrival[]> {
+    const arrivals = await this.#withdraw(slots);
+    const kept = keep(arrivals.filter((arrival) => this.#slots.isNew(arrival)));
+    await this.#handBack(arrivals.filter((arrival) => !kept.includes(arrival)));
+    return kept;
+  }
+
+  #withdraw(slots: readonly number[]): Promise<readonly Arrival[]> {
     // The acknowledgements that are not sent yet can take further jobs.
     this.#attemptDeps.acks.flush();
-    const arrivals = (await this.#slots.withdraw(slots)).filter((arrival) => this.#slots.isNew(arrival));
-    const kept = keep(arrivals);
+    return this.#slots.withdraw(slots);
+  }
+
+  /** A stop can withdraw the same slots concurrently, and hand their jobs back first. */
+  #handBack(arrivals: readonly Arrival[]): Promise<unknown> {
     const handBack = async (arrival: Arrival): Promise<void> => {
       await this.#take('handBack', arrival).handBack();
       this.#slots.record('endClosed', arrival);
     };
-    await Promise.all(arrivals.filter((arrival) => !kept.includes(arrival)).map(handBack));
-    return kept;
+    return Promise.all(arrivals.filter((arrival) => this.#slots.isNew(arrival)).map(handBack));
   }
 
   #mustSeparate({ slot, job }: Arrival): boolean {
-    return isSuspect(job, this.#settings.concurrency) && this.#uses(slot) && !this.#isRunning(slot);
+    const mayStart = this.#uses(slot) && !this.#isRunning(slot) && this.#awaitedTester(job) === undefined;
+    return mayStart && isSuspect(job, this.#settings.concurrency);
   }
 
   /** Runs a few suspects with all other slots closed, so that a crash counts only against them. */
@@ -317,7 +370,7 @@ export class QueueConsumer<Value> {
     const suspects = await this.#handBackAll(undefined, keepSuspects);
     signal.throwIfAborted();
     const ended = Promise.all(suspects.map((arrival) => this.#start(arrival)));
-    await waitAtMost(deps.clock, SEPARATION_MS_PER_LOSS * (suspects[0]?.job.losses ?? 1), ended, signal);
+    if (suspects[0] !== undefined) await waitAtMost(deps.clock, separationMs(suspects[0].job), ended, signal);
   }
 
   /** Hands back the jobs that have not started. The slot of a started job follows its end, which can take a further job. */
@@ -331,6 +384,26 @@ export class QueueConsumer<Value> {
       await Promise.all([ended, unstarted]);
       await this.#handBackAll([arrival.slot]);
     });
+    const abandon = (): void => {
+      for (const { attempt } of this.#started) attempt.abandon(STOPPED);
+    };
+    // The timeout of `client.close` ends the lease, and the client accepts requests only until the abort listeners have run.
+    const forget = onAbort(worker.lease.signal, abandon);
     await worker.drain(this.#settings.stopTimeout, [unstarted, ...afterEnds]);
+    forget();
+    abandon();
+  }
+
+  /** Ends the attempts without a stop. After an outage, the jobs return before the lease is revoked, which would count a loss. */
+  #leave(): void {
+    const { lease } = this.#worker;
+    const recording = [...this.#started].filter(({ attempt }) => !attempt.isCalling).map(({ ended }) => ended);
+    for (const { attempt } of this.#started) attempt.assignment.end(STOPPED);
+    if (!lease.wasLostInOutage || !lease.wasCutOff) return;
+    const allowRevocation = lease.postponeRevocation();
+    // After an error, the upkeep requeues the jobs.
+    Promise.all(recording)
+      .then(() => this.#slots.vacate())
+      .then(allowRevocation, allowRevocation);
   }
 }
