@@ -161,7 +161,8 @@ export class QueueSlots {
     );
     for (const { key } of entries.toSorted((a, b) => a.modRevision - b.modRevision)) {
       const kv = await withRetries(deps, retrying, (options) => deps.kv.get(key, options));
-      if (kv === null) continue;
+      // The stub of a canceled job ends with the lease.
+      if (kv === null || kv.lease !== undefined) continue;
       const txn = deps
         .txn()
         .if(isUnchanged(kv), holdsJob(kv))

@@ -103,7 +103,9 @@ describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
     expect((await call('action/cancel-group', { name, group: 'limited' })).status).toBe(200);
     started.length = 0;
     expect(await json('queues', 'cancel-group', name, 'running')).toEqual({ group: 'running', canceled: 5 });
-    await clock.advance(1_000);
+    const { activeJobs } = await json('queues', 'show', name);
+    expect(activeJobs).toMatchObject([{ group: 'running', reason: 'canceled, but its function has not returned' }]);
+    await clock.advance(31_000);
     expect(started).toEqual(['a0', 'odd1']);
     expect(await findings()).toEqual([]);
   });

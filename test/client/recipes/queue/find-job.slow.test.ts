@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Transport } from '../../../../client/index.ts';
-import { never, startWithClients } from '../../fixture.ts';
+import { aborted, never, startWithClients } from '../../fixture.ts';
 import { connectCustom } from '../../fixture-internals.ts';
 
 const PAYLOAD = 'x'.repeat(1_000);
@@ -56,3 +56,17 @@ it.each([true, false])(
     expect(received.bytes < 10 * PAYLOAD.length).toBe(hasIndex);
   },
 );
+
+it('a job can cancel another while its client closes', async () => {
+  const { cluster, client, sleep } = await start({ hasIndex: true });
+  const queue = client.queue('jobs');
+  const results: boolean[] = [];
+  void queue.process(async (job) => {
+    await aborted(job.stopSignal);
+    await sleep(1_000);
+    results.push(await queue.cancel('job199'));
+  });
+  await cluster.advance(100);
+  await cluster.advanceUntil(client.close());
+  expect(results).toEqual([true]);
+});

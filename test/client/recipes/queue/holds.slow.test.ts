@@ -3,7 +3,7 @@ import { del, Op } from '../../../../client/api/txn.ts';
 import type { Client, Job, ProcessOptions } from '../../../../client/index.ts';
 import { HOLD_MS_MAX } from '../../../../common/recipes/queue-holds.ts';
 import { queueKeys } from '../../../../common/recipes/queue.ts';
-import { errorOf, startWithClients } from '../../fixture.ts';
+import { errorOf, OUTAGE_MS, startWithClients } from '../../fixture.ts';
 import { changeAlarm } from '../../fixture-internals.ts';
 
 const KEYS = queueKeys('jobs');
@@ -70,6 +70,14 @@ describe.each(ENDINGS)('the place of a running job after %s', (method, subject, 
     const { cluster, client, startedAfter, leftovers } = await startHold({ ttl: 3_000 });
     cluster.kill(client);
     expect([await startedAfter(5_000), await leftovers()]).toEqual([next, []]);
+  });
+
+  it('is free after an outage has ended the lease of its consumer', async () => {
+    const { cluster, startedAfter, leftovers } = await startHold();
+    for (const member of cluster.members) cluster.kill(member);
+    await cluster.advance(OUTAGE_MS);
+    await cluster.recover();
+    expect([await startedAfter(20_000), await leftovers()]).toEqual([next, []]);
   });
 
   it('stays taken on a full store', async () => {

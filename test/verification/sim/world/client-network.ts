@@ -322,8 +322,9 @@ class Client implements Transport {
     return {
       unary: (method, _request, _options, done) => {
         // After UNIMPLEMENTED, `cancel` and `release` find their job through the session.
-        const name = method.endsWith('/FindJob') ? 'UNIMPLEMENTED' : 'UNAVAILABLE';
-        queueMicrotask(() => done({ name, text: 'unary calls are not simulated', wasSent: false }, undefined));
+        const wasSent = method.endsWith('/FindJob');
+        const name = wasSent ? 'UNIMPLEMENTED' : 'UNAVAILABLE';
+        queueMicrotask(() => done({ name, text: 'unary calls are not simulated', wasSent }, undefined));
         return () => undefined;
       },
       stream: (method, metadata, handler) => {
