@@ -36,7 +36,7 @@ export async function holdPlace(
   const heldKey = releasedToken === undefined ? heldKeyOf(key, modRevision) : key;
   const holdKey = keys.holds + heldKey.slice(keys.active.length);
   const read = deps.txn().then(get({ prefix: keys.consumers }), get(holdKey));
-  const [{ entries: consumers }, earlier] = (await read.commit(left())).results;
+  const [{ entries: consumers } = { entries: [] }, earlier = null] = (await read.commit(left())).results;
   const owner = consumers.find((kv) => kv.key === store.consumerOf(key));
   if (owner?.lease === undefined || consumers.some((kv) => decodeConsumer(kv.text())?.endsHolds === false))
     return undefined;

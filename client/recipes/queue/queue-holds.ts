@@ -103,7 +103,7 @@ export class QueueHolds {
     const { groupId = '' } = decodeHold(hold.text());
     const read = deps.txn().then(get(hold.keyBytes), get(key), get(keys.heads + groupId));
     for (;;) {
-      const [current, held, head] = (await this.#worker.commit(read)).results;
+      const [current, held = null, head = null] = (await this.#worker.commit(read)).results;
       if (current?.modRevision !== hold.modRevision) break;
       const job = held && decodeJob(held);
       // A group repair advances the group too, if the stub has ended with its lease. Each advance writes the mark again.

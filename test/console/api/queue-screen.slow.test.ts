@@ -82,10 +82,14 @@ describe.runIf(requirePeer('quorate'))('the view of a queue', () => {
   it.each([
     ['finds a job behind 12 MB of others', 'shop/', { code: 0 }],
     // The member indexes no queue with such a long prefix.
-    ['says so if a search without an index has ended at its limit', `${'n'.repeat(512)}/`, { code: 1, errors: expect.stringContaining('8 MiB') }],
+    [
+      'says so if a search without an index has ended at its limit',
+      `${'n'.repeat(512)}/`,
+      { code: 1, errors: expect.stringContaining('8 MiB') },
+    ],
   ])('%s', async (_, namespace, result) => {
     const { client, ctl } = await startTimedMember();
-    const queue = (await client('app', { namespace })).queue('mail', { value });
+    const queue = (await client('app', namespace)).queue('mail', { value });
     for (let index = 0; index < 50; index += 1) await queue.add('x'.repeat(250_000), { id: `job${index}` });
     expect(await ctl('queues', 'find', `${namespace}queue/mail`, 'job49')).toMatchObject(result);
   });
