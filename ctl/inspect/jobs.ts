@@ -2,20 +2,24 @@
 import type { Queue, StandardSchema } from '../../client/index.ts';
 import { isName } from '../../common/recipes/fields.ts';
 import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, parseCount } from '../../common/recipes/queue-groups.ts';
+import { holdCauseOf } from '../../common/recipes/queue-holds.ts';
 import {
+  countAttempts,
   decodeConsumer,
   ERROR_LENGTH_MAX,
   FIRST_AHEAD_SLOT,
   groupIdOfReady,
+  isFailingHead,
   type JobState,
   queueKeys,
   slotOf,
   type StoredJob,
   tryDecodeJob,
 } from '../../common/recipes/queue.ts';
-import { usageError } from '../core/failure.ts';
+import { KeyspaceDefinition } from '../../proto/gen/quorate/v1/keyspace.ts';
+import { ignoreUnimplemented, usageError } from '../core/failure.ts';
 import { formatBytes, formatSize, pluralize, tryDecodeUtf8 } from '../output/text.ts';
-import { type Entry, readRange } from './keys.ts';
+import { Entry, readRange } from './keys.ts';
 import { BOUNDLESS, keyAfter, prefixRange, singleKey } from './ranges.ts';
 import { readUnder, type Scope } from './recipes.ts';
 import { readRevisionAges } from './stuck.ts';
@@ -47,8 +51,10 @@ export interface JobInfo {
   readonly id: string | undefined;
   readonly state: JobPlace;
   readonly group: string | undefined;
-  /** Set for a dead letter that is the head of its group. */
+  /** Set for a dead letter that is the head of its group, and for a head that keeps failing. */
   readonly blocksGroup: true | undefined;
+  /** The newest error of a head that keeps failing. */
+  readonly lastError: string | undefined;
   /** Set for an active job beyond its consumer's `concurrency`. The job may not have started. */
   readonly isClaimedAhead: true | undefined;
   /** The number of the running or next attempt. For a dead letter, that of the last one. */
@@ -181,8 +187,8 @@ export async function readJobs(
 }
 
 /**
- * Searches for a job. Only dead letters are stored by ID, so `gap` is set if the search has ended at its limit. With a
- * `group`, the search skips the waiting jobs of the other groups.
+ * Finds a job in the member's index. Without an index, it reads the jobs, and sets `gap` if that search has ended at its
+ * limit. With a `group`, it ignores the jobs of the other groups.
  */
 export async function findJob(
   source: JobSource,
@@ -200,6 +206,16 @@ export async function findJob(
   };
   const matches = (job: StoredJob | undefined): boolean =>
     job?.id === id && (groupId === undefined || job.groupId === groupId);
+  const { admin, namespace } = source.scope;
+  const request = { prefix: Buffer.from(namespace + keys.prefix), id: Buffer.from(id) };
+  const indexed = await admin.rpc.read(KeyspaceDefinition, 'findJob', request).catch(ignoreUnimplemented);
+  if (indexed?.response.isIndexed === true) {
+    const { kv } = indexed.response;
+    if (kv === undefined || !matches(tryDecodeJob(kv.value))) return { job: undefined, gap: undefined };
+    const entry = new Entry({ ...kv, key: kv.key.subarray(request.prefix.length) });
+    const [state] = entry.key.toString().split('/');
+    return { job: (await describeJobs(source, state as JobPlace, keys.prefix, [entry]))[0], gap: undefined };
+  }
   let gap: string | undefined;
   // This is the order in which jobs move, so that a job that moves during the search is rarely missed.
   for (const state of ['delayed', 'waiting', 'ready', 'active', 'dead'] as const) {
@@ -296,20 +312,24 @@ async function describeJobs(
     const lease = state === 'active' ? place : undefined;
     const due = new Date(state === 'delayed' ? Number(place) : Number.NaN);
     const payload = job?.payload ?? value;
+    const holdCause = job && holdCauseOf(fullKey, job);
     return {
       id: job?.id,
       state,
       group: job?.groupId === undefined ? undefined : groupOfId(job.groupId),
-      blocksGroup: (state === 'dead' && headKey === fullKey) || undefined,
+      blocksGroup: (state === 'dead' ? headKey === fullKey : job && isFailingHead(job)) || undefined,
+      lastError: job?.lastError,
       isClaimedAhead: (state === 'active' && slotOf(fullKey) >= FIRST_AHEAD_SLOT) || undefined,
-      attempt: job && job.failures + job.losses + Number(state !== 'dead'),
+      attempt: job && countAttempts(job) + Number(state !== 'dead'),
       token,
       ageMs: ages[index],
       lease,
       consumer: source.consumers.find((one) => one.lease === lease)?.name,
       dueAt: Number.isNaN(due.getTime()) ? undefined : due.toISOString(),
       reason:
-        job === undefined ? 'the stored value is not a job' : reasonOf(source, state, job, { lease, due, headKey }),
+        job === undefined
+          ? 'the stored value is not a job'
+          : reasonOf(source, state, job, { lease, due, headKey, holdCause }),
       hasRerun: job !== undefined && reruns.has(job.id),
       payload: startOf(payload),
       payloadBytes: payload.length,
@@ -340,11 +360,17 @@ function reasonOf(
   source: JobSource,
   state: JobPlace,
   { error, failures, rejectedBy = [], deferrals = 0 }: StoredJob,
-  { lease, due, headKey }: { readonly lease: string | undefined; readonly due: Date; readonly headKey: string },
+  {
+    lease,
+    due,
+    headKey,
+    holdCause,
+  }: Readonly<{ lease: string | undefined; due: Date; headKey: string; holdCause: string | undefined }>,
 ): string | undefined {
   const { consumers } = source;
   if (state === 'waiting') return groupReasonOf(source, headKey);
   if (state === 'dead') return error;
+  if (holdCause !== undefined) return `${holdCause}, but its function has not returned`;
   if (state === 'active') return consumers.some((one) => one.lease === lease) ? undefined : 'its consumer is gone';
   if (consumers.length === 0 && !(due.getTime() > Date.now())) return 'the queue has no consumer';
   if (state === 'ready') return readyReasonOf(source);

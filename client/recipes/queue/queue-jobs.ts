@@ -1,11 +1,15 @@
 /** Counts, finds, requeues and deletes the stored jobs of a queue, for applications and operators. */
-import { decodeJob, type StoredJob } from '../../../common/recipes/queue.ts';
+import { holdCauseOf } from '../../../common/recipes/queue-holds.ts';
+import { decodeJob, isFailingHead, type JobState, type StoredJob } from '../../../common/recipes/queue.ts';
 import { addition, cmp, type Condition, del, get, type Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import type { TimeLeft } from '../../calls/waiting.ts';
+import { isQuorateError } from '../../core/quorate-error.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
 import { BATCH_OPS, checkName } from '../workers/worker.ts';
-import type { QueueStore } from './queue-store.ts';
+import { type Hold, holdPlace } from './hold-place.ts';
+import { lookUpJob } from './job-lookup.ts';
+import { BACK, frontPlace, type QueueStore } from './queue-store.ts';
 
 /** The numbers of a queue's jobs and consumers, all at one revision. */
 export interface QueueStats {
@@ -22,15 +26,20 @@ export interface QueueStats {
 interface WantedJob {
   readonly id: string;
   readonly state?: 'active' | 'dead';
+  /** Without a dead letter, also selects a job that keeps failing at the head of its group, if it is in one of these states. */
+  readonly orFailing?: readonly JobState[];
 }
 
 /** The operations that follow the deletion of a job's key, and the conditions under which they are right. */
 interface Replacement {
   readonly ops: readonly Op<unknown>[];
   readonly conditions?: readonly Condition[];
+  /** Replaces `ops` and `conditions` for a job whose function may still run. */
+  readonly hold?: Hold | undefined;
 }
 
-type Replace = (job: StoredJob, kv: KeyValue, left: TimeLeft) => Replacement | Promise<Replacement>;
+/** Returns undefined if an earlier call has already canceled or released the job. */
+type Replace = (job: StoredJob, kv: KeyValue, left: TimeLeft) => Replacement | Promise<Replacement | undefined>;
 
 /** The waiting jobs that one transaction deletes. Each takes two operations, and one more lowers the depth. */
 const DELETED_JOBS_MAX = BATCH_OPS / 2 - 1;
@@ -76,15 +85,23 @@ export class QueueJobs {
     return { ...stats, ready: ready + 1 };
   }
 
-  /** Moves a job to the place that `placeOf` returns for its revision. Returns false if there is no such job. */
-  requeue(
-    wanted: WantedJob,
-    placeOf: (revision: number) => string,
-    change: (job: StoredJob) => StoredJob,
-    options: CallOptions,
-  ): Promise<boolean> {
-    const move: Replace = (job, { modRevision }) => ({ ops: [this.#store.move(change(job), placeOf(modRevision))] });
-    return this.#replaceById(wanted, move, options);
+  /** Moves a dead letter, or a failing head in its backoff, to the end of the queue. Returns false if there is none. */
+  retry(id: string, restore: (job: StoredJob) => StoredJob, options: CallOptions): Promise<boolean> {
+    return this.#replaceById(
+      { id, state: 'dead', orFailing: ['delayed'] },
+      (job) => ({ ops: [this.#store.move(restore(job), BACK)] }),
+      options,
+    );
+  }
+
+  /** Moves an active job to the front of the queue. Returns false if no consumer has the job. */
+  release(id: string, options: CallOptions): Promise<boolean> {
+    const requeue: Replace = async (job, kv, left) => {
+      if (holdCauseOf(kv.key, job) !== undefined) return undefined;
+      const hold = await holdPlace(this.#store, 'released', job, kv, left);
+      return { ops: [this.#store.move(job, frontPlace(kv.modRevision))], hold };
+    };
+    return this.#replaceById({ id, state: 'active' }, requeue, options);
   }
 
   /** Returns false if there is no such job. */
@@ -97,15 +114,16 @@ export class QueueJobs {
     const { deps, keys, prefix } = this.#store;
     const left = this.#store.timeLeft(options);
     const isOfGroup = (job: StoredJob): boolean => job.groupId === groupId;
+    const deleteIn = async (places: readonly string[]): Promise<number> =>
+      Number(await this.#replace(() => this.#scan(places, isOfGroup, left), this.#forget, left));
     const aside = `${keys.aside}${groupId}/`;
     let deleted = 0;
     for await (const { key } of deps.kv.scan({ prefix: aside }, left()))
-      deleted += Number(await this.#replace([prefix + key.slice(aside.length)], isOfGroup, this.#forget, left));
+      deleted += await deleteIn([prefix + key.slice(aside.length)]);
     deleted += await this.#deleteWaiting(groupId, left);
     const mark = await deps.kv.get(keys.heads + groupId, left());
     if (mark === null) return deleted;
-    const places = [keys.active, keys.dead, keys.delayed, keys.ready];
-    return deleted + Number(await this.#replace(places, isOfGroup, this.#forget, left));
+    return deleted + (await deleteIn([keys.active, keys.dead, keys.delayed, keys.ready]));
   }
 
   /** Leaves the jobs that are added meanwhile, so that it ends beside a producer. */
@@ -128,62 +146,89 @@ export class QueueJobs {
   }
 
   /** Frees the ID of a deleted job, and its place in its group or under the queue's limit. */
-  readonly #forget: Replace = async ({ id, groupId }, { key }, left) => {
+  readonly #forget: Replace = async (job, kv, left) => {
+    if (holdCauseOf(kv.key, job) === 'canceled') return undefined;
+    const freeId = [del(this.#store.keys.ids + job.id), this.#lowerDepth(1)];
+    const { ops, conditions = [] } = await this.#freePlace(job, kv, left);
+    const hold = await holdPlace(this.#store, 'canceled', job, kv, left);
+    return { ops: [...freeId, ...ops], conditions, hold: hold && { ...hold, ops: [...freeId, ...hold.ops] } };
+  };
+
+  async #freePlace({ groupId }: StoredJob, { key }: KeyValue, left: TimeLeft): Promise<Replacement> {
     const store = this.#store;
     const { deps, keys, prefix } = store;
-    const ops = [del(keys.ids + id), this.#lowerDepth(1)];
     const exists = async (other: string): Promise<boolean> => (await deps.kv.get(other, left())) !== null;
     if (groupId === undefined) {
       const freesCapacity = key.startsWith(keys.active) && (await exists(keys.limit));
-      return { ops: freesCapacity ? [...ops, store.dispatch({})] : ops };
+      return { ops: freesCapacity ? [store.dispatch({})] : [] };
     }
-    if (key.startsWith(keys.waiting)) return { ops };
+    if (key.startsWith(keys.waiting)) return { ops: [] };
     const aside = `${keys.aside}${groupId}/${key.slice(prefix.length)}`;
-    if (await exists(aside)) return { ops: [...ops, del(aside)] };
+    if (await exists(aside)) return { ops: [del(aside)] };
     // A consumer with `skipDeadLetters` can set a dead letter aside meanwhile.
-    return { ops: [...ops, store.dispatch({ advance: groupId })], conditions: [cmp(aside).absent()] };
-  };
+    return { ops: [store.dispatch({ advance: groupId })], conditions: [cmp(aside).absent()] };
+  }
 
   #lowerDepth(jobs: number): Op<unknown> {
     return addition(this.#store.keys.depth, -jobs, { min: 0 }, true);
   }
 
-  #replaceById({ id, state }: WantedJob, replace: Replace, options: CallOptions): Promise<boolean> {
+  async #replaceById(
+    { id, state, orFailing = [] }: WantedJob,
+    replace: Replace,
+    options: CallOptions,
+  ): Promise<boolean> {
     checkName('the ID of a job', id);
-    const { active, dead, delayed, ready, waiting } = this.#store.keys;
+    const { keys } = this.#store;
+    const { active, dead, delayed, ready, waiting } = keys;
     const left = this.#store.timeLeft(options);
     const letter = `${dead}${id}/`;
-    if (state === 'dead') {
-      // The key of a dead letter has its ID, even if its value is no job.
-      const replaceLetter: Replace = (job, ...rest) => replace({ ...job, id }, ...rest);
-      return this.#replace([letter], () => true, replaceLetter, left);
+    const findIn = async (places: readonly string[]): Promise<KeyValue | undefined> => {
+      const kv = await lookUpJob(this.#store, id, left);
+      if (kv === 'unindexed') return this.#scan(places, (job) => job.id === id, left);
+      return state === undefined || places.some((place) => kv?.key.startsWith(place)) ? kv : undefined;
+    };
+    if (state !== 'dead') {
+      const places = state === 'active' ? [active] : [active, letter, delayed, ready, waiting];
+      return this.#replace(() => findIn(places), replace, left);
     }
-    const places = state === 'active' ? [active] : [active, letter, delayed, ready, waiting];
-    return this.#replace(places, (job) => job.id === id, replace, left);
+    const findFailed = async (): Promise<KeyValue | undefined> => {
+      const deadLetter = await this.#scan([letter], () => true, left);
+      if (deadLetter !== undefined || orFailing.length === 0) return deadLetter;
+      const kv = await findIn(orFailing.map((one) => keys[one]));
+      return kv && isFailingHead(decodeJob(kv)) ? kv : undefined;
+    };
+    // The key of a dead letter has its ID, even if its value is no job.
+    return this.#replace(findFailed, (job, ...rest) => replace({ ...job, id }, ...rest), left);
   }
 
   /** Searches again if the job moves between the search and the write. */
-  async #replace(
-    places: readonly string[],
-    matches: (job: StoredJob) => boolean,
-    replace: Replace,
-    left: TimeLeft,
-  ): Promise<boolean> {
-    const { deps } = this.#store;
+  async #replace(find: () => Promise<KeyValue | undefined>, replace: Replace, left: TimeLeft): Promise<boolean> {
     for (;;) {
-      const kv = await this.#find(places, matches, left);
+      const kv = await find();
       if (kv === undefined) return false;
-      const { ops, conditions = [] } = await replace(decodeJob(kv), kv, left);
-      const txn = deps
-        .txn()
-        .if(isUnchanged(kv), ...conditions)
-        .then(del(kv.keyBytes), ...ops);
-      if ((await txn.commit(left())).ok) return true;
+      const replacement = await replace(decodeJob(kv), kv, left);
+      if (replacement === undefined) return false;
+      if (await this.#commit(kv, replacement, left)) return true;
     }
   }
 
+  async #commit(kv: KeyValue, { ops, conditions = [], hold }: Replacement, left: TimeLeft): Promise<boolean> {
+    const send = async (change: Hold): Promise<boolean> => {
+      const txn = this.#store.deps.txn().if(isUnchanged(kv), ...change.conditions);
+      return (await txn.then(...change.ops).commit(left())).ok;
+    };
+    try {
+      if (hold !== undefined) return await send(hold);
+    } catch (error) {
+      // Operators cancel jobs to free space, so a store without room for a hold must not prevent that.
+      if (!isQuorateError(error, 'NO_SPACE')) throw error;
+    }
+    return send({ ops: [del(kv.keyBytes), ...ops], conditions });
+  }
+
   /** Reads all places at one revision, because a job can move from a later place to an earlier one. */
-  async #find(
+  async #scan(
     places: readonly string[],
     matches: (job: StoredJob) => boolean,
     left: TimeLeft,

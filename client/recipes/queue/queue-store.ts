@@ -1,11 +1,19 @@
 /** Builds the transaction operations that add, move and claim the jobs of a queue. */
-import { encodeJob, formatDueTime, queueKeys, type QueueKeys, type StoredJob } from '../../../common/recipes/queue.ts';
+import {
+  encodeJob,
+  formatDueTime,
+  queueKeys,
+  type QueueKeys,
+  type StoredJob,
+  storedPlace,
+} from '../../../common/recipes/queue.ts';
 import { traceWork } from '../../api/tracing.ts';
-import { Op } from '../../api/txn.ts';
+import { cmp, type Condition, Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import { type TimeLeft, timeLeft } from '../../calls/waiting.ts';
 import type { LeaseId } from '../../core/ids.ts';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.ts';
+import type { KeyValue } from '../../wire/key-value.ts';
 import type { AddResult, TxnOp } from '../../wire/txn-wire.ts';
 import { fetchTime, knownTime } from '../runtime/known-time.ts';
 import type { WorkDeps, Worker } from '../workers/worker.ts';
@@ -40,6 +48,11 @@ const FRESH_MS = 1_000;
 export function frontPlace(token: number, rank = 0): string {
   const [first, second] = [Number.MAX_SAFE_INTEGER - token, rank].map((part) => String(part).padStart(16, '0'));
   return `${BACK}+-${first}-${second}-`;
+}
+
+/** For a write that can outlast its consumer. After a rollback of the cluster, another job can have the same token. */
+export function holdsJob({ key, value }: KeyValue): Condition {
+  return cmp(key).value.equals(value);
 }
 
 export class QueueStore {
@@ -95,6 +108,11 @@ export class QueueStore {
     return Number.parseInt(key.slice(this.keys.delayed.length), 10) || 0;
   }
 
+  /** Returns the key under `consumers/` of the consumer that has the job with this key under `active/`. */
+  consumerOf(key: string): string {
+    return this.keys.consumers + (key.slice(this.keys.active.length).split('/')[0] ?? '');
+  }
+
   /** Returns the operation that adds a new job. */
   add(job: StoredJob, place: string, { isUnique, rerun, maxDepth, maxGroupDepth }: AddRules): Op<AddResult> {
     const key = this.prefix;
@@ -111,7 +129,7 @@ export class QueueStore {
    * the operation that removes the job. With `skipsDeadLetters`, a dead letter does not block its group.
    */
   move(job: StoredJob, place: string, skipsDeadLetters = false): Op<unknown> {
-    const where = job.error === undefined ? place : `dead/${job.id}/`;
+    const where = storedPlace(job, place);
     const value = encodeJob(job);
     const leavesGroup = skipsDeadLetters && job.error !== undefined && job.groupId !== undefined;
     if (!leavesGroup) return this.write(value, where);

@@ -5,7 +5,7 @@ import {
   isGroup,
   QUEUE_LIMIT_MAX,
 } from '../../../common/recipes/queue-groups.ts';
-import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
+import { countAttempts, decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
 import type { Lease } from '../../api/lease.ts';
 import type { StandardSchema } from '../../api/standard-schema.ts';
 import type { Op } from '../../api/txn.ts';
@@ -27,7 +27,7 @@ import { QueueConsumer } from './queue-consumer.ts';
 import { QueueJobs, type QueueStats } from './queue-jobs.ts';
 import { type NewJob, QueueProducer } from './queue-producer.ts';
 import { type QueueSchedule, QueueSchedules } from './queue-schedules.ts';
-import { BACK, frontPlace, QueueStore } from './queue-store.ts';
+import { QueueStore } from './queue-store.ts';
 import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.ts';
 import { checkFunction } from '../runtime/arguments.ts';
 import { withRetries } from '../runtime/retry.ts';
@@ -55,7 +55,7 @@ export interface JobOptions {
   readonly delay?: number;
   /**
    * If the queue has a job with this `id`, the new job runs after it instead of being dropped. Only the newest such job
-   * is kept, and it replaces a dead letter. Needs `id`, and excludes `delay`. Default: false.
+   * is kept, and it replaces a dead letter. Needs `id`, and excludes `delay` and `group`. Default: false.
    */
   readonly rerun?: boolean;
 }
@@ -71,7 +71,7 @@ export interface ProcessOptions extends WorkerOptions {
   readonly globalConcurrency?: number;
   /** Lets a group continue after a dead letter, which otherwise blocks it until it is retried or deleted. Default: false. */
   readonly skipDeadLetters?: boolean;
-  /** How often a job may throw before it becomes a dead letter. Default: 5. */
+  /** How often a job may throw before it becomes a dead letter. Default: 5, or 100 if that would block its group. */
   readonly attempts?: number;
   /** The milliseconds before the first retry. Each further retry waits twice as long, up to an hour. Default: 1,000. */
   readonly backoff?: number;
@@ -228,11 +228,11 @@ export class Queue<Input, Output = Input> {
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
     checkOptions('queue.process', options, PROCESS_OPTIONS);
-    const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = POLICIES.job.stopTimeout } = options;
+    const { concurrency = 1, attempts, backoff = 1_000, stopTimeout = POLICIES.job.stopTimeout } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     const { globalConcurrency, skipDeadLetters = false } = options;
     if (globalConcurrency !== undefined) checkInteger('globalConcurrency', globalConcurrency, 1, QUEUE_LIMIT_MAX);
-    checkInteger('attempts', attempts, 1);
+    if (attempts !== undefined) checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
     const { jobTimeout = Infinity, progressTimeout, schemaTimeout = 0 } = options;
     checkMs('jobTimeout', jobTimeout);
@@ -284,12 +284,13 @@ export class Queue<Input, Output = Input> {
     const { signal, timeout } = options;
     const prefix = this.#store.keys.dead;
     for await (const kv of this.#store.deps.kv.scan({ prefix }, { signal, timeout })) {
-      const { groupId, failures, losses, error = '', payload } = decodeJob(kv);
+      const job = decodeJob(kv);
+      const { groupId, error = '', payload } = job;
       const [id = ''] = kv.key.slice(prefix.length).split('/');
       yield {
         id,
         ...(groupId !== undefined && { group: groupOfId(groupId) }),
-        attempts: failures + losses,
+        attempts: countAttempts(job),
         error,
         payload,
       };
@@ -298,32 +299,37 @@ export class Queue<Input, Output = Input> {
 
   /**
    * Puts a dead letter at the end of the queue, with all its attempts restored. If it has blocked its group, it runs
-   * before the group's other jobs. Returns false if there is no such dead letter.
+   * before the group's other jobs. It also accepts a job of a group that has failed five times and waits for its retry.
+   * Returns false if there is no such job.
    */
   async retryDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.retryDeadLetter', options, CALL_OPTIONS);
     const restore = ({ groupId, payload }: StoredJob): StoredJob => ({ id, groupId, failures: 0, losses: 0, payload });
-    return this.#jobs.requeue({ id, state: 'dead' }, () => BACK, restore, options);
+    return this.#jobs.retry(id, restore, options);
   }
 
-  /** Deletes a dead letter, which frees its ID and unblocks its group. Returns false if there is none. */
+  /**
+   * Deletes a dead letter, or a job of a group that has failed five times, which frees its ID and unblocks its group.
+   * Returns false if there is no such job.
+   */
   async deleteDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.deleteDeadLetter', options, CALL_OPTIONS);
-    return this.#jobs.delete({ id, state: 'dead' }, options);
+    return this.#jobs.delete({ id, state: 'dead', orFailing: ['delayed', 'ready', 'active'] }, options);
   }
 
   /**
    * Takes a running job from its consumer, and returns it to the front of the queue. The attempt is fenced, its
-   * `job.signal` aborts, and it does not count. Returns false if no consumer has the job.
+   * `job.signal` aborts, and it does not count. In a group or under `globalConcurrency`, the job keeps its place until
+   * its function has returned, for at most 30 s. Returns false if no consumer has the job.
    */
   async release(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.release', options, CALL_OPTIONS);
-    return this.#jobs.requeue({ id, state: 'active' }, frontPlace, (job) => job, options);
+    return this.#jobs.release(id, options);
   }
 
   /**
-   * Deletes a job in any state, which frees its ID. A running attempt is fenced, and its `job.signal` aborts. Returns
-   * false if there is no such job. The search reads the queue's jobs, so a long queue may need a higher `timeout`.
+   * Deletes a job in any state, which frees its ID. A running attempt is fenced, and its `job.signal` aborts. Its
+   * place stays taken as after `release`. Returns false if there is no such job.
    */
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.cancel', options, CALL_OPTIONS);
@@ -415,6 +421,10 @@ export class Queue<Input, Output = Input> {
     if (options.id !== undefined) checkName('the ID of a job', id);
     const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
     checkInteger('delay', delay, 0, DELAY_MS_MAX);
+    if (rerun && groupId !== undefined)
+      throw invalidArgument(
+        `rerun would break the order of the group ${JSON.stringify(options.group)}: remove both id and rerun`,
+      );
     if (rerun && (options.id === undefined || delay > 0))
       throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
     const { payload, bytes } = await this.#encode(job, groupId);

@@ -1,7 +1,14 @@
 /** Batches, groups, limits and schedules of queues beside the members and the SDK of the previous release. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, type Job, type ProcessOptions, type Queue } from '../../../client/index.ts';
+import {
+  type Client,
+  connect,
+  type Job,
+  type ProcessOptions,
+  type Queue,
+  RetryAfterError,
+} from '../../../client/index.ts';
 import { silentLogger } from '../../../client/lib/logger.ts';
 import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.ts';
 import { quorateMain, requirePeer, useMembers } from '../../harness/etcd.ts';
@@ -141,6 +148,9 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
           expect(new Set(Object.values((await cluster.hashes()).hashes)).size).toBe(1);
         await shareBacklog(current, old, 'old');
         await runSchedules(current, 'old-schedules');
+        const reminders = current.queue<string>('reminders');
+        await reminders.add('later', { id: 'a', delay: 600_000 });
+        expect([await reminders.cancel('a'), await reminders.cancel('a')]).toEqual([true, false]);
 
         // The cluster is still at feature level 9. An old leader raises it for the first group, and a new leader at once.
         for (const member of [first, second]) await restart(cluster, member, quorateMain);
@@ -202,6 +212,22 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       expect((await client.kv.list({ prefix: 'queue/upkeep/heads/' })).entries).toEqual([]);
     });
 
+    it('a consumer of the old SDK runs a failing head before the rest of its group', async () => {
+      const { client, current, old } = await queueWith('failing', 'a', 'b');
+      const runs: string[] = [];
+      const run = ({ value, attempt }: Job<string>): void => {
+        runs.push(`${value}${attempt}`);
+        if (value === 'a' && attempt <= 5) throw new RetryAfterError(attempt === 5 ? 2_000 : 0);
+      };
+      const stop = await consume(current, run, { backoff: 0 });
+      const headKey = async () => (await client.kv.get('queue/failing/heads/acme'))?.text();
+      await expect.poll(headKey, PATIENT).toContain('/failing/');
+      await stop();
+      await consume(old, run, { concurrency: 2 });
+      await untilEmpty(current);
+      expect(runs).toEqual(['a1', 'a2', 'a3', 'a4', 'a5', 'a6', 'b1']);
+    });
+
     it('release and retryDeadLetter of the old SDK keep a job at the head of its group', async () => {
       const { current, old } = await queueWith('requeued', 'a', 'b');
       const runs: string[] = [];
@@ -218,6 +244,25 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       await untilEmpty(current);
       expect(runs).toEqual(['acme a', 'acme a', 'acme a', 'acme b']);
     });
+
+    it.each([
+      ['cancel', ['b']],
+      ['release', ['a', 'b']],
+    ] as const)(
+      'an old consumer continues a group whose consumer has left during the hold of %s',
+      async (method, next) => {
+        const { current, old } = await queueWith(`held-${method}`, 'a', 'b');
+        const started = Promise.withResolvers<void>();
+        const stop = await consume(current, () => new Promise(() => started.resolve()), { stopTimeout: 0 });
+        await started.promise;
+        expect([await current[method]('a'), await current.stats()]).toMatchObject([true, { active: 1, ready: 1 }]);
+        await stop();
+        const runs: string[] = [];
+        await consume(old, ({ value }) => runs.push(value), { concurrency: 2 });
+        await untilEmpty(current);
+        expect(runs).toEqual(next);
+      },
+    );
 
     it.each(['cancel', 'deleteDeadLetter'] as const)('a group continues after %s of the old SDK', async (method) => {
       const { current, old } = await queueWith(method, 'a', 'b');

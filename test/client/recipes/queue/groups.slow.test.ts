@@ -5,11 +5,13 @@ import { queueKeys } from '../../../../common/recipes/queue.ts';
 import type { TestClusterOptions } from '../../../../testing/index.ts';
 import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.ts';
 import { changeAlarm, countCommands } from '../../fixture-internals.ts';
+import { groupedRerunOp } from './grouped-rerun.ts';
 
 const PREFIX = queueKeys('jobs').prefix;
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
 const QUEUE_FULL = { code: 'QUEUE_FULL' };
 const queueOf = (client: Client, limits = {}) => client.queue('jobs', { value: z.string(), ...limits });
+const untilAborted = (job: Job<string>) => aborted(job.signal);
 const numbered = (group: string, count: number): string[] => Array.from({ length: count }, (_, at) => group + at);
 
 /** In these tests, the first letter of a job is its group, and the job is its own ID. */
@@ -267,12 +269,15 @@ describe('a dead letter of a group', () => {
     ]);
   });
 
-  it('is replaced at the head of its group by a rerun', async () => {
-    const { cluster, queue, add, consume, started, storedKeys } = await start();
+  it('is replaced at the head of its group by a stored rerun', async () => {
+    const { cluster, other, add, consume, started, storedKeys } = await start();
     await add('a0', 'a1');
     consume(failing('a0'), { attempts: 1 });
     await cluster.advance(100);
-    await queue.add('again', { id: 'a0', group: 'a', rerun: true });
+    await other
+      .txn()
+      .then(groupedRerunOp('jobs', 'a0', 'a', 'again'))
+      .commit();
     await cluster.advance(100);
     expect([started, await storedKeys()]).toEqual([['a0', 'again', 'a1'], ['depth']]);
   });
@@ -282,7 +287,7 @@ describe('globalConcurrency', () => {
   async function withHungJobs(globalConcurrency: number) {
     const opened = await start();
     for (const id of numbered('x', 60)) await opened.queue.add(id, { id });
-    opened.consume(never, { concurrency: 10, globalConcurrency });
+    opened.consume(untilAborted, { concurrency: 10, globalConcurrency });
     await opened.cluster.advance(100);
     return opened;
   }
@@ -392,11 +397,23 @@ describe('maxGroupDepth', () => {
 });
 
 describe('a queue with groups', () => {
-  it('adds a due job and a rerun to the end of their group, and deduplicates IDs across groups', async () => {
-    const { cluster, queue, sleep, add, consume, started, storedKeys } = await start();
+  it.each(['add', 'addOp'] as const)('refuses a rerun with a group in %s', async (method) => {
+    const { queue, storedKeys } = await start();
+    await expect(queue[method]('a0', { id: 'a0', group: 'a', rerun: true })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      detail: 'rerun would break the order of the group "a": remove both id and rerun',
+    });
+    expect(await storedKeys()).toEqual([]);
+  });
+
+  it('adds a due job and a stored rerun to the end of their group, and deduplicates IDs across groups', async () => {
+    const { cluster, other, queue, sleep, add, consume, started, storedKeys } = await start();
     await queue.add('delayed', { group: 'a', delay: 1_500 });
     await add('a0', 'a1', 'a2');
-    await queue.add('rerun', { group: 'a', id: 'a0', rerun: true });
+    await other
+      .txn()
+      .then(groupedRerunOp('jobs', 'a0', 'a', 'rerun'))
+      .commit();
     expect(await queue.add('duplicate', { group: 'b', id: 'a1' })).toMatchObject({ added: false });
     consume(() => sleep(1_000), { concurrency: 4 });
     await cluster.advance(6_000);
@@ -408,7 +425,7 @@ describe('a queue with groups', () => {
     await add(...numbered('a', 4));
     await queue.add('delayed', { group: 'a', id: 'delayed', delay: 60_000 });
     expect(await queue.cancel('a0')).toBe(true);
-    consume(never, { concurrency: 4 });
+    consume(untilAborted, { concurrency: 4 });
     const after = [];
     for (const id of ['a2', 'delayed', 'a1', 'a3']) {
       await queue.cancel(id);
@@ -422,7 +439,7 @@ describe('a queue with groups', () => {
     const { cluster, other, queue, add, consume, startedOf, storedKeys } = await start();
     await add(...numbered('a', 40));
     await queue.add('a', { group: 'a', delay: 60_000 });
-    const run = state === 'active' ? never : failing('a0');
+    const run = state === 'active' ? untilAborted : failing('a0');
     if (state !== 'ready') consume(run, { attempts: state === 'dead' ? 1 : 2, backoff: 60_000 });
     await cluster.advance(100);
     await queue.add('ab', { group: 'ab', id: 'ab', delay: 60_000 });
