@@ -12,6 +12,7 @@ export const OUTCOME_KINDS = [
   'item-returned',
   'item-stalled',
   'job-stalled',
+  'job-hanging',
   'waits-timed-out',
 ] as const;
 
@@ -25,6 +26,10 @@ export const OUTCOME_NAME_BYTES_MAX = 1_024;
 export const OUTCOME_TEXT_LENGTH_MAX = 200;
 /** A lock counts as blocked when requests have timed out behind one holder for this long. */
 export const BLOCKED_MS = 60_000;
+/** The interval at which a consumer reports its hung jobs. */
+export const HUNG_REPORT_MS = 60_000;
+/** The most hung jobs of a queue that a consumer reports, and that a member remembers. */
+export const HUNG_JOBS_MAX = 20;
 /** Failures, stalls or timeouts that are further apart do not belong to one series. */
 export const SERIES_GAP_MS = 600_000;
 /** Longer than the time in which the next failure of a quick run reaches every member. */

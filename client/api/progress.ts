@@ -17,7 +17,8 @@ const ON_PROGRESS = Symbol.for('@quorate/client/on-progress');
 
 /**
  * Restarts the `progressTimeout` of the callback that received `handle`: a lock, term, job, partition, cron run, or the
- * batch or claim of a feed. It sends no request, and does nothing without the option or after a stall.
+ * batch or claim of a feed. It sends no request, and does nothing after a stall. Without the option, it only keeps a long
+ * job from being reported as hung.
  *
  * @throws INVALID_ARGUMENT if `handle` is none of these.
  * @example

@@ -80,6 +80,17 @@ const KINDS: Readonly<Record<string, Kind>> = {
       advice: `${suggest('queues show', [name])} groups them by error. Fix the cause, then run ${suggest('queues retry', [name], { all: true })}`,
     }),
   },
+  'job-hung': {
+    subject: 'queue',
+    // A long job can be healthy, so it must not fail `doctor --strict`.
+    level: 'hint',
+    describe: ({ name, short, count, client, age, items }) => ({
+      headline: `a job of ${short} seems to hang`,
+      what: `the job ${JSON.stringify(items[0]?.name ?? '')} of the queue ${name} has neither ended nor reported progress for ${age}${client && ` on ${client}`}${listOf('. Further such jobs: ', items.slice(1).map(quoted), count - 1)}`,
+      effect: 'other jobs wait behind it',
+      advice: `check that process. If the job hangs, restart the process or run ${suggest('queues release', [name, items[0]?.name ?? 'ID'])}, and set jobTimeout or progressTimeout. If it is only long, call reportProgress in it. This finding ends within two minutes of the job`,
+    }),
+  },
   'no-consumer': {
     subject: 'queue',
     describe: ({ name, short, count, age }) => ({

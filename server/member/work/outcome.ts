@@ -22,7 +22,7 @@ export interface ReportedOutcome {
 export function subjectOf({ kind }: ReportedOutcome): Subject {
   if (kind.startsWith('partition-')) return 'partition-set';
   if (kind.startsWith('item-')) return 'work-set';
-  return kind === 'job-stalled' ? 'queue' : 'lock';
+  return kind.startsWith('job-') ? 'queue' : 'lock';
 }
 
 /** Returns undefined unless the outcome is about a run of an election or of a set's item. */

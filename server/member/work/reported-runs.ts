@@ -32,6 +32,7 @@ export function recordRun(failing: FailingWork, state: PieceState, outcome: Repo
     case 'item-returned':
     case 'item-stalled':
     case 'job-stalled':
+    case 'job-hanging':
     case 'waits-timed-out':
       return;
   }

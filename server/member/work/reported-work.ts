@@ -16,6 +16,7 @@ import { PeriodicTask } from '../periodic-task.ts';
 import type { BlockedLocks } from './blocked-locks.ts';
 import type { ExpiredRuns } from './expired-runs.ts';
 import type { FailingWork } from './failing-work.ts';
+import { HungJobs } from './hung-jobs.ts';
 import { type ReportedOutcome, pieceOf, subjectOf } from './outcome.ts';
 import { itemText, type PieceState } from './piece.ts';
 import { RecentStalls } from './recent-stalls.ts';
@@ -49,6 +50,7 @@ const DIRECTORIES: Partial<Record<Subject, string>> = {
 export class ReportedWork extends PeriodicTask {
   readonly #deps: ReportedWorkDeps;
   readonly #stalls = new RecentStalls();
+  readonly #hungJobs = new HungJobs();
   #unsent: ReportedOutcome[] = [];
   /** The returned terms of healthy elections. A peer may know of a failure, so they get the room that `#unsent` leaves. */
   #unsentHealthy: ReportedOutcome[] = [];
@@ -76,7 +78,7 @@ export class ReportedWork extends PeriodicTask {
 
   problems(): readonly StuckWork[] {
     const now = this.#deps.clock.now();
-    return [...this.#deps.failing.problems(now), ...this.#stalls.problems(now)];
+    return [...this.#deps.failing.problems(now), ...this.#stalls.problems(now), ...this.#hungJobs.problems(now)];
   }
 
   protected check(): void {
@@ -85,6 +87,7 @@ export class ReportedWork extends PeriodicTask {
     expiries.check();
     failing.observe(now);
     this.#stalls.forgetOld(now);
+    this.#hungJobs.forgetOld(now);
     const healthy = keepRare(this.#unsentHealthy.splice(0), FORWARDED_MAX - this.#unsent.length, kindAndGroupOf);
     const outcomes = [...this.#unsent.splice(0), ...healthy];
     if (outcomes.length === 0) return;
@@ -106,6 +109,7 @@ export class ReportedWork extends PeriodicTask {
     const now = clock.now();
     recordRun(failing, state(), outcome, now);
     if (isStall(outcome)) this.#stalls.add(outcome, now);
+    if (outcome.kind === 'job-hanging') this.#hungJobs.add(outcome, now);
     if (outcome.kind === 'waits-timed-out') blockedLocks.timedOutLocally(outcome);
   }
 }

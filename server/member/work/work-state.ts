@@ -13,6 +13,7 @@ export const PROBLEM_CODES = [
   'run-hung',
   'run-interrupted',
   'dead-letters',
+  'job-hung',
   'no-consumer',
   'groups-blocked',
   'group-backlog',

@@ -13,7 +13,7 @@ export function outcomesFromRequest({ outcomes }: ReportRequest): readonly Repor
     throw new QuorateError('INVALID_GRANT', `${outcomes.length} outcomes, at most ${OUTCOMES_MAX}`);
   for (const { kind, name, item = '' } of outcomes) {
     const itemBytes = Buffer.byteLength(item);
-    if (itemBytes > ITEM_ID_BYTES_MAX || (itemBytes === 0 && kind.startsWith('item-')))
+    if (itemBytes > ITEM_ID_BYTES_MAX || (itemBytes === 0 && (kind.startsWith('item-') || kind === 'job-hanging')))
       throw new QuorateError('INVALID_GRANT', `an item of ${itemBytes} bytes, from 1 to ${ITEM_ID_BYTES_MAX}`);
     if (name.length === 0 || name.length > OUTCOME_NAME_BYTES_MAX)
       throw new QuorateError('INVALID_GRANT', `a name of ${name.length} bytes, from 1 to ${OUTCOME_NAME_BYTES_MAX}`);

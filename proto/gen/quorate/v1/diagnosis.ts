@@ -441,6 +441,7 @@ export interface StuckWork {
    *   run-hung            a run of a schedule does not end, and has blocked `count` later runs
    *   run-interrupted     since the last success, `count` runs of a schedule were interrupted or lost, and not repeated
    *   dead-letters        a queue has `count` dead letters
+   *   job-hung            `count` jobs, at most 20, make no progress while others wait. `items` has their percent-encoded IDs
    *   no-consumer         `count` jobs could run, but their queue has no consumer that can get them
    *   groups-blocked      dead letters block `count` groups of a queue
    *   group-backlog       `count` jobs wait in deep groups of a queue

@@ -34,6 +34,7 @@ export interface WorkOutcome {
    *   partition-stalled  the client aborted the stalled callback of a partition
    *   item-failed, item-returned, item-stalled: the same three for an item of a work set
    *   job-stalled        the client aborted the stalled callback of a queue's job
+   *   job-hanging        a job has made no progress for `duration_ms`, and other jobs wait behind it. It is repeated each minute
    *   waits-timed-out    `count` calls have timed out within the client, behind its own holder of a lock
    */
   kind: string;
@@ -55,7 +56,7 @@ export interface WorkOutcome {
   delayMs?:
     | number
     | undefined;
-  /** The ID of a work set's item, as in the set's keys. From 1 to 128 bytes. */
+  /** The ID of a work set's item, as in the set's keys, or of a hanging job. From 1 to 128 bytes. */
   item?: string | undefined;
 }
 
