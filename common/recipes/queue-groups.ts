@@ -15,6 +15,14 @@ export function parseCount(text: string | undefined): number | undefined {
   return text !== undefined && COUNT.test(text) ? Number(text) : undefined;
 }
 
+/** Decodes a `globalConcurrency` from JSON, which stores Infinity as null. Returns undefined for an invalid value. */
+export function decodeLimit(field: unknown): number | undefined {
+  if (field === null) return Infinity;
+  return typeof field === 'number' && Number.isInteger(field) && field >= 1 && field <= QUEUE_LIMIT_MAX
+    ? field
+    : undefined;
+}
+
 export function isGroup(group: unknown): group is string {
   return typeof group === 'string' && /^\P{Surrogate}+$/u.test(group) && Buffer.byteLength(group) <= GROUP_BYTES_MAX;
 }

@@ -1,10 +1,10 @@
 /**
  * The stored form of a queue. The server's operations own the keys that server/state/txn/queue-writer.ts describes.
- * Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION`, `consumers/LEASE`, and the keys of queue-schedules.ts.
+ * Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION`, `consumers/LEASE`, `limit/raise`, and the keys of queue-schedules.ts.
  */
 import { isName, parseJsonObject, stringOrUndefined } from './fields.ts';
 import { QUEUE_LAYOUT } from './layouts.ts';
-import { GROUP_CONSUMER_START, storedGroupId, withGroupId } from './queue-groups.ts';
+import { decodeLimit, GROUP_CONSUMER_START, storedGroupId, withGroupId } from './queue-groups.ts';
 
 /** A job is stored as one line of JSON with these fields, followed by its payload. */
 export interface StoredJob {
@@ -37,6 +37,8 @@ export interface ConsumerRecord {
   /** The name of the consumer's client. */
   readonly name: string | undefined;
   readonly concurrency: number;
+  /** Infinity for a consumer without the option. Undefined for a consumer of 0.11.0. */
+  readonly globalConcurrency?: number | undefined;
   readonly stopping: boolean;
 }
 
@@ -173,12 +175,18 @@ export function decodeJob({ value, modRevision }: Readonly<{ value: Uint8Array; 
   return { ...invalid, groupId, payload: bytes.subarray(0, PAYLOAD_BYTES_MAX) };
 }
 
-export function encodeConsumer({ name, concurrency, stopping, id }: ConsumerRecord): string {
-  return GROUP_CONSUMER_START + JSON.stringify({ name, concurrency, stopping, id }).slice(1);
+export function encodeConsumer({ name, concurrency, stopping, id, globalConcurrency }: ConsumerRecord): string {
+  return GROUP_CONSUMER_START + JSON.stringify({ name, concurrency, stopping, id, globalConcurrency }).slice(1);
 }
 
 export function decodeConsumer(text: string): ConsumerRecord | undefined {
-  const { name, concurrency, stopping, id } = parseJsonObject(text);
+  const { name, concurrency, stopping, id, globalConcurrency } = parseJsonObject(text);
   if (typeof concurrency !== 'number') return undefined;
-  return { id: stringOrUndefined(id), name: stringOrUndefined(name), concurrency, stopping: stopping !== false };
+  return {
+    id: stringOrUndefined(id),
+    name: stringOrUndefined(name),
+    concurrency,
+    globalConcurrency: decodeLimit(globalConcurrency),
+    stopping: stopping !== false,
+  };
 }

@@ -2,18 +2,22 @@
  * Runs the jobs of a queue. A consumer has one slot for each job that it can run at a time, and further slots while it
  * claims ahead. It starts the jobs in the order of their arrival, whichever slot they are in.
  */
-import { parseCount } from '../../../common/recipes/queue-groups.ts';
 import { encodeConsumer, FIRST_AHEAD_SLOT } from '../../../common/recipes/queue.ts';
-import { get, put } from '../../api/txn.ts';
+import { put } from '../../api/txn.ts';
 import { ChangeSignal } from '../../calls/change-signal.ts';
 import { pause, waitAtMost } from '../../calls/waiting.ts';
 import { backoffDelayMs } from '../../core/backoff.ts';
 import { isQuorateError } from '../../core/quorate-error.ts';
 import type { Timer } from '../../lib/clock.ts';
+import { RangeMirror } from '../runtime/range-mirror.ts';
+import { hasLimit } from '../supervision/owned.ts';
 import type { Worker } from '../workers/worker.ts';
 import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.ts';
+import { HungJobs } from './hung-jobs.ts';
+import type { JobAssignment } from './job.ts';
 import { QueueAcks } from './queue-acks.ts';
 import { Attempt, type AttemptDeps, type ConsumerSettings, type SlotEnd } from './queue-attempt.ts';
+import { QueueLimit } from './queue-limit.ts';
 import { QueueRotation } from './queue-rotation.ts';
 import { QueueSlots } from './queue-slots.ts';
 import { frontPlace, type QueueStore } from './queue-store.ts';
@@ -32,8 +36,6 @@ interface Started<Value> {
 export interface ConsumerStart {
   /** The consumer's previous lease, if an outage has ended it. */
   readonly lostInOutage: string | undefined;
-  /** Set until the consumer has stored its `globalConcurrency`. A later lease must not overwrite that of a newer consumer. */
-  readonly onLimitStored: (() => void) | undefined;
 }
 
 /** How long a slot stays closed after it has deferred a job. */
@@ -74,16 +76,21 @@ export class QueueConsumer<Value> {
     this.#attemptDeps = { worker, store, settings, acks, takesJobs: (slot) => this.#takesJobs && this.#uses(slot) };
   }
 
-  async run({ lostInOutage, onLimitStored }: ConsumerStart): Promise<void> {
+  async run({ lostInOutage }: ConsumerStart): Promise<void> {
     const worker = this.#worker;
-    const { globalConcurrency } = this.#settings;
-    const storedLimit = await this.#announce(false, worker.signal);
-    const consumers = worker.follow({ prefix: this.#store.keys.consumers });
+    await this.#announce(false, worker.signal);
+    const limit = new QueueLimit(worker, this.#store);
+    const consumers = Object.assign(new RangeMirror(), { changes: new ChangeSignal(worker.deps.clock) });
+    worker.keepCurrent({ prefix: this.#store.keys.consumers }, consumers, () => {
+      consumers.changes.notify();
+      limit.onConsumersChanged();
+    });
     void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
     // The other consumers may rely on the upkeep of this one while it waits here.
-    if (onLimitStored !== undefined && storedLimit !== globalConcurrency)
-      await this.#store.fillSlots(worker, globalConcurrency ?? 0);
-    onLimitStored?.();
+    await limit.lowerTo(this.#settings.globalConcurrency ?? Infinity);
+    void worker.spawn(limit.run(consumers));
+    const jobs = { running: () => this.#runningJobs(), hasUnstarted: () => this.#slots.arrivals.size > 0 };
+    if (!hasLimit(this.#settings.limits)) void worker.spawn(new HungJobs(worker, this.#store, jobs).run());
     void worker.spawn(this.#rotation.run(consumers));
     void worker.spawn(this.#slots.watch(() => this.#onSlotsChanged()));
     await worker.spawn(worker.repeat(this.#changes, () => this.#step()));
@@ -106,21 +113,16 @@ export class QueueConsumer<Value> {
     return this.#slots.stateOf(slot) === 'running';
   }
 
-  /** Stores the consumer's record. Returns the limit of the queue, if it has one. */
-  async #announce(stopping: boolean, signal: AbortSignal): Promise<number | undefined> {
+  *#runningJobs(): Generator<JobAssignment> {
+    for (const { arrival, attempt } of this.#started) if (this.#slots.runs(arrival)) yield attempt.assignment;
+  }
+
+  /** Stores the consumer's record. */
+  async #announce(stopping: boolean, signal: AbortSignal): Promise<void> {
     const { lease, deps } = this.#worker;
-    const { consumers, limit } = this.#store.keys;
-    const { id, concurrency } = this.#settings;
-    const record = encodeConsumer({ id, name: deps.instance, concurrency, stopping });
-    const { results } = await this.#worker.send(
-      (options) =>
-        deps
-          .txn()
-          .then(put(consumers + lease.id, record, { lease }), get(limit))
-          .commit(options),
-      signal,
-    );
-    return parseCount(results[1]?.text());
+    const { id, concurrency, globalConcurrency = Infinity } = this.#settings;
+    const record = encodeConsumer({ id, name: deps.instance, concurrency, globalConcurrency, stopping });
+    await this.#worker.commit(deps.txn().then(put(this.#store.keys.consumers + lease.id, record, { lease })), signal);
   }
 
   #onSlotsChanged(): void {

@@ -124,14 +124,14 @@ export class QueueStore {
     return new Op({ kind: 'enqueue', key: this.prefix, fields: { value, place, id: '', maxDepth: 0 } });
   }
 
-  /** Returns the operation that fills free slots, after it has stored a `limit` or replaced the head of the group `advance`. */
+  /** Returns the operation that fills free slots, after it has stored a `limit` (0 for none) or replaced the head of the group `advance`. */
   dispatch({ limit, advance = '' }: { readonly limit?: number | undefined; readonly advance?: string }): Op<AddResult> {
     return new Op({ kind: 'dispatch', key: this.prefix, fields: { limit, group: advance } });
   }
 
-  /** Gives ready jobs to free slots until one of them or the queue's limit is exhausted. A `limit` of 0 removes the limit. */
-  async fillSlots(worker: Worker, limit?: number): Promise<void> {
-    const { results } = await worker.commit(this.deps.txn().then(this.dispatch({ limit })));
+  /** Gives ready jobs to free slots until one of them or the queue's limit is exhausted. */
+  async fillSlots(worker: Worker): Promise<void> {
+    const { results } = await worker.commit(this.deps.txn().then(this.dispatch({})));
     if (results[0]?.ok === false) await this.fillSlots(worker);
   }
 

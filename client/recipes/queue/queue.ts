@@ -65,8 +65,8 @@ export interface ProcessOptions extends WorkerOptions {
   /** How many jobs this consumer runs at a time, up to 1,000. Default: 1. */
   readonly concurrency?: number;
   /**
-   * How many jobs all consumers run at a time, up to 1,000. The value of the consumer that has started last applies, and
-   * a consumer without this option removes the limit. Default: no limit.
+   * How many jobs all consumers run at a time, up to 1,000. The lowest value of the live consumers applies: a lower one
+   * at once, and a higher one after a minute. Default: the limit of the other consumers, if they have one.
    */
   readonly globalConcurrency?: number;
   /** Lets a group continue after a dead letter, which otherwise blocks it until it is retried or deleted. Default: false. */
@@ -255,18 +255,13 @@ export class Queue<Input, Output = Input> {
     const spec = { ...options, name: `the consumer of ${store.label}` };
     let firstLease: string | undefined;
     let lastLease: Lease | undefined;
-    let limitStoredIn: { readonly clusterId: unknown } | undefined;
     await runWorker(store.deps, spec, (worker) => {
       // A client from `createClient` can start a consumer before it detects etcd.
       if (!store.deps.isExactlyOnce()) throw unsupportedByEtcd('queues');
       firstLease ??= worker.lease.id;
       const lostInOutage = lastLease?.wasLostInOutage === true ? lastLease.id : undefined;
       lastLease = worker.lease;
-      // A restored cluster has the limit of its backup.
-      const { clusterId } = store.deps.history;
-      const hasStoredLimit = limitStoredIn !== undefined && limitStoredIn.clusterId === clusterId;
-      const onLimitStored = hasStoredLimit ? undefined : (): void => void (limitStoredIn = { clusterId });
-      return new QueueConsumer(worker, store, { ...settings, id: firstLease }).run({ lostInOutage, onLimitStored });
+      return new QueueConsumer(worker, store, { ...settings, id: firstLease }).run({ lostInOutage });
     });
   }
 

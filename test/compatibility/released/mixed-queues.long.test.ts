@@ -185,6 +185,22 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       await expect.poll(() => runs, PATIENT).toContain('acme report');
     });
 
+    it('an old consumer neither removes a live limit nor loses its own', async () => {
+      const { client, current, old } = await queueWith('limited');
+      const stored = async (): Promise<string[]> =>
+        (await client.kv.list({ prefix: 'queue/limited/limit' })).entries.map((kv) => `${kv.version}: ${kv.text()}`);
+      const stop = await consume(current, () => undefined, { globalConcurrency: 3 });
+      await expect.poll(stored, PATIENT).toEqual(['1: 3']);
+      await consume(old, () => undefined, { globalConcurrency: 20 });
+      await expect.poll(stored, PATIENT).toEqual(['3: 3']);
+      await consume(current, () => undefined);
+      await stop();
+      await consume(old, () => undefined, { globalConcurrency: 2 });
+      await current.add('a');
+      await untilEmpty(current);
+      await expect.poll(stored, PATIENT).toEqual(['4: 2']);
+    });
+
     it('consumers of both SDKs keep the group of a lost or retried job', async () => {
       const { client, current, old } = await queueWith('upkeep', 'a', 'b');
       const runs: string[] = [];

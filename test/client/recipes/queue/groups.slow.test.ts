@@ -302,19 +302,6 @@ describe('globalConcurrency', () => {
     expect([most, started.length]).toEqual([3, 40]);
   });
 
-  it.each([
-    [45, 45],
-    [undefined, 50],
-  ])("fills all free slots when the latest consumer's value is %s", async (globalConcurrency, expected) => {
-    const { cluster, other, consume, started, connect } = await withHungJobs(2);
-    consume(never, { concurrency: 39, globalConcurrency: 2 }, other);
-    await cluster.advance(100);
-    expect(started).toHaveLength(2);
-    consume(never, globalConcurrency === undefined ? {} : { globalConcurrency }, await connect('latest'));
-    await cluster.advance(100);
-    expect(started).toHaveLength(expected);
-  });
-
   it('starts no job after it was lowered, until the running jobs are fewer', async () => {
     const { cluster, other, queue, consume, started } = await withHungJobs(3);
     consume(never, { concurrency: 10, globalConcurrency: 2 }, other);
@@ -345,7 +332,7 @@ describe('globalConcurrency', () => {
     expect(started).toEqual(['x0', 'x1', 'x0', 'x1']);
   });
 
-  it("keeps a newer consumer's value when an older consumer returns with a new lease", async () => {
+  it('keeps the lower value when an older consumer returns with a new lease', async () => {
     const { cluster, client, other, queue, consume } = await withHungJobs(5);
     consume(never, { concurrency: 10, globalConcurrency: 2 }, other);
     const heal = cluster.isolate(client);

@@ -22,7 +22,7 @@ const JOBS_MAX = 100;
 const WARM_UP_MS_MAX = 5_000;
 const DRAIN_MS = 60_000;
 /** The keys that an empty queue may have. */
-const LASTING_KEY = /^queue\/q\/(depth$|limit$|consumers\/|idle\/)/;
+const LASTING_KEY = /^queue\/q\/(depth$|limit$|limit\/raise$|consumers\/|idle\/)/;
 
 export class GroupWorkload implements Workload {
   readonly drainMs = 2 * DRAIN_MS;
