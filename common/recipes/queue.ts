@@ -1,10 +1,10 @@
 /**
  * The stored form of a queue. The server's operations own the keys that server/state/txn/queue-writer.ts describes.
- * Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION`, `consumers/LEASE`, and the keys of queue-schedules.ts.
+ * Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION`, `consumers/LEASE`, `limit/raise`, and the keys of queue-schedules.ts.
  */
 import { isName, parseJsonObject, stringOrUndefined } from './fields.ts';
 import { QUEUE_LAYOUT } from './layouts.ts';
-import { GROUP_CONSUMER_START, storedGroupId, withGroupId } from './queue-groups.ts';
+import { decodeLimit, GROUP_CONSUMER_START, storedGroupId, withGroupId } from './queue-groups.ts';
 
 /** A job is stored as one line of JSON with these fields, followed by its payload. */
 export interface StoredJob {
@@ -42,9 +42,9 @@ export interface ConsumerRecord {
   /** The name of the consumer's client. */
   readonly name: string | undefined;
   readonly concurrency: number;
+  /** Infinity for a consumer without the option. Undefined for a consumer of 0.11.0. */
+  readonly globalConcurrency?: number | undefined;
   readonly stopping: boolean;
-  /** Whether the consumer ends the holds of queue-holds.ts. A consumer of 0.11.0 does not. */
-  readonly endsHolds?: boolean;
 }
 
 /** The prefixes of a queue's keys. `depth` and `limit` are single keys. */
@@ -247,18 +247,18 @@ export function decodeJob({ value, modRevision }: Readonly<{ value: Uint8Array; 
   return { ...invalid, groupId, payload: bytes.subarray(0, PAYLOAD_BYTES_MAX) };
 }
 
-export function encodeConsumer({ name, concurrency, stopping, id }: ConsumerRecord): string {
-  return GROUP_CONSUMER_START + JSON.stringify({ name, concurrency, stopping, id, endsHolds: true }).slice(1);
+export function encodeConsumer({ name, concurrency, stopping, id, globalConcurrency }: ConsumerRecord): string {
+  return GROUP_CONSUMER_START + JSON.stringify({ name, concurrency, stopping, id, globalConcurrency }).slice(1);
 }
 
 export function decodeConsumer(text: string): ConsumerRecord | undefined {
-  const { name, concurrency, stopping, id, endsHolds } = parseJsonObject(text);
+  const { name, concurrency, stopping, id, globalConcurrency } = parseJsonObject(text);
   if (typeof concurrency !== 'number') return undefined;
   return {
     id: stringOrUndefined(id),
     name: stringOrUndefined(name),
     concurrency,
+    globalConcurrency: decodeLimit(globalConcurrency),
     stopping: stopping !== false,
-    endsHolds: endsHolds === true,
   };
 }
