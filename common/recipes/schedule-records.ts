@@ -45,7 +45,7 @@ export interface RunRecord {
   readonly error?: string;
   /** Set if a stop, a forced release or an outage has made the run fail, and not its job. */
   readonly wasInterrupted?: true;
-  /** The time from `endedAt` to the retry, if a `RetryAfterError` has replaced the backoff. */
+  /** The shortest time from `endedAt` to the retry, if a `RetryAfterError` has requested one. */
   readonly retryAfterMs?: number;
   /** Set if a `RetryAfterError` has ruled out a retry. */
   readonly isFinal?: true;

@@ -15,7 +15,7 @@ export interface Attempt {
 export interface Retry extends Attempt {
   /** The earliest time at which the scheduled run may be retried, in epoch milliseconds. */
   readonly at: number;
-  /** Set if a `RetryAfterError` has chosen `at`. A backlog of newer runs then does not start the retry sooner. */
+  /** Set if the run has thrown a `RetryAfterError`. A backlog of newer runs then does not start the retry sooner. */
   readonly isRequested?: true;
   /** The `modRevision` of the run record that describes the previous attempt. */
   readonly recordRevision: Revision;
@@ -90,7 +90,8 @@ function retryOf(stored: StoredRun | undefined, retriesMax: number): readonly Re
   if ((run.state !== 'failed' && run.state !== 'running') || run.attempt > retriesMax) return [];
   const { endedAt, retryAfterMs, isFinal } = run;
   if (isFinal === true) return [];
-  const at = endedAt === undefined ? 0 : endedAt + (retryAfterMs ?? backoffDelayMs(RETRY_BACKOFF, run.attempt));
+  const delayMs = Math.max(retryAfterMs ?? 0, backoffDelayMs(RETRY_BACKOFF, run.attempt));
+  const at = endedAt === undefined ? 0 : endedAt + delayMs;
   const retry = { slot, attempt: run.attempt + 1, at, recordRevision };
   return [retryAfterMs === undefined ? retry : { ...retry, isRequested: true }];
 }

@@ -69,7 +69,9 @@ describe('a job', () => {
 });
 
 describe('a cron run', () => {
-  it.each<{ ms: number; options?: Pick<CronOptions, 'missed'>; expected: number[] }>([
+  it.each<{ ms: number; options?: Pick<CronOptions, 'missed' | 'retries'>; expected: number[] }>([
+    { ms: 0, options: { retries: 3 }, expected: [60, 61, 63, 67, 120, 121, 123, 127] },
+    { ms: 3_000, options: { retries: 3 }, expected: [60, 63, 66, 70, 120, 123, 126, 130] },
     { ms: 20_000, expected: [60, 80, 120, 140] },
     { ms: Infinity, expected: [60, 120] },
     { ms: 70_000, expected: [60, 120] },
