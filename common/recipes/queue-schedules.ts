@@ -29,7 +29,7 @@ export interface StoredSchedule {
 
 /** The most schedules of one queue. */
 export const SCHEDULES_MAX = 100_000;
-/** A schedule with this many dead letters adds no job. */
+/** A due schedule drops its oldest dead letters, so that it has at most this many if its job fails too. */
 export const SCHEDULE_DEAD_LETTERS_MAX = 10;
 /** The ID of every job of a schedule starts with this text. */
 export const SCHEDULED_JOB_START = 'schedule:';

@@ -1,9 +1,8 @@
 /** Decides why a queue's schedule has not added the job that is due, for `doctor`, `quoratectl queues` and the console. */
-import { SCHEDULE_DEAD_LETTERS_MAX, type StoredSchedule } from './queue-schedules.ts';
+import type { StoredSchedule } from './queue-schedules.ts';
 
 export const DELAY_TEXTS = {
   'no-consumer': 'the queue has no consumer',
-  'dead-letters': `${SCHEDULE_DEAD_LETTERS_MAX} of its jobs are dead letters`,
   'group-blocked': 'a dead letter blocks its group',
   'earlier-job': 'its earlier job waits or runs',
   'queue-full': 'the queue has reached its maxDepth',
@@ -32,7 +31,6 @@ export function delayOf(
   { hasConsumer, queueDepth, jobs, deadLetters, group }: ScheduleFacts,
 ): ScheduleDelay {
   if (!hasConsumer) return 'no-consumer';
-  if (deadLetters >= SCHEDULE_DEAD_LETTERS_MAX) return 'dead-letters';
   // An earlier job in a blocked group never ends by itself.
   if (group?.isBlocked === true) return 'group-blocked';
   if (jobs > deadLetters) return 'earlier-job';

@@ -1,6 +1,5 @@
 /** Adds the jobs of due schedules. One transaction adds a job and moves its schedule on, so a due time adds at most one. */
 import { groupOfId } from '../../../common/recipes/queue-groups.ts';
-import { SCHEDULE_DEAD_LETTERS_MAX } from '../../../common/recipes/queue-schedules.ts';
 import { get, type Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import { isQuorateError, isUnavailable, messageOf } from '../../core/quorate-error.ts';
@@ -10,6 +9,7 @@ import { timingIn, timingSlots } from '../cron/timing.ts';
 import { BATCH_OPS } from '../workers/worker.ts';
 import type { QueueStore } from './queue-store.ts';
 import { isAsRead, isBusy, jobOf, readSchedules, type ScheduleState, storeOps } from './schedule-state.ts';
+import { dropSurplus } from './surplus-dead-letters.ts';
 
 /** The schedules that share a transaction. Each takes three conditions and three operations. */
 export const BATCH_SCHEDULES = Math.floor(BATCH_OPS / 3);
@@ -20,7 +20,7 @@ const NEVER = Number.MAX_SAFE_INTEGER;
 export type Outcome =
   /** The schedule has added its job, or is not due. */
   | { readonly kind: 'next'; readonly at: number }
-  /** The schedule has an unfinished job, or too many dead letters. */
+  /** The schedule has an unfinished job. */
   | { readonly kind: 'waitsForJob' }
   | { readonly kind: 'refused'; readonly reason: string }
   /** The schedule or its jobs have changed since the read. */
@@ -28,6 +28,7 @@ export type Outcome =
 
 /** A schedule whose job can be added. */
 interface Due {
+  readonly kind: 'due';
   readonly state: ScheduleState;
   readonly nextAt: number;
   readonly ops: readonly Op<unknown>[];
@@ -56,47 +57,58 @@ export class DueJobs {
     const outcomes = new Map<string, Outcome>();
     const states = await readSchedules(this.#store, ids, options);
     const now = this.#now();
-    const isFree = (state: ScheduleState): boolean => !isBusy(state) && state.deadLetters < SCHEDULE_DEAD_LETTERS_MAX;
     for (const { id, nextAt } of states)
       outcomes.set(id, nextAt > now ? { kind: 'next', at: nextAt } : { kind: 'waitsForJob' });
-    const candidates = states.filter((state) => state.nextAt <= now && isFree(state));
-    const obstacles = await this.#findObstacles(candidates, options);
-    const due = candidates.flatMap((state, at) => {
-      const plan = obstacles[at] ?? this.#plan(state, now);
-      if (typeof plan !== 'string') return plan;
-      outcomes.set(state.id, { kind: 'refused', reason: plan });
-      return [];
-    });
+    const candidates = states.filter((state) => state.nextAt <= now && !isBusy(state));
+    const blocked = await this.#findBlockedGroups(candidates, options);
+    const due: Due[] = [];
+    const prepare = async (state: ScheduleState): Promise<void> => {
+      const plan = (await this.#findObstacle(state, blocked, options)) ?? this.#plan(state, now);
+      if (plan.kind === 'due') due.push(plan);
+      else outcomes.set(state.id, plan);
+    };
+    await Promise.all(candidates.map(prepare));
     if (due.length > 0) await this.#commit(due, outcomes, options);
     return outcomes;
   }
 
-  /** Returns why each schedule cannot add a job now. The server would accept a job for a blocked group. */
-  async #findObstacles(
-    states: readonly ScheduleState[],
-    options: CallOptions,
-  ): Promise<readonly (string | undefined)[]> {
+  /** The server would accept a job for a blocked group. */
+  async #findBlockedGroups(states: readonly ScheduleState[], options: CallOptions): Promise<readonly string[]> {
     const { deps, keys, prefix } = this.#store;
     const groupIds = states.flatMap(({ schedule }) => schedule.groupId ?? []);
     const read = deps.txn().then(...groupIds.map((groupId) => get(keys.heads + groupId)));
     const heads = groupIds.length === 0 ? [] : (await read.commit(options)).results;
-    const blocked = groupIds.filter((_, at) => (prefix + (heads[at]?.text() ?? '')).startsWith(keys.dead));
-    return states.map(({ schedule: { groupId, maxDepth }, queueDepth }) => {
-      if (queueDepth >= maxDepth) return `the queue has reached its maxDepth of ${maxDepth}`;
-      const isBlocked = groupId !== undefined && blocked.includes(groupId);
-      return isBlocked ? `a dead letter blocks the group ${JSON.stringify(groupOfId(groupId))}` : undefined;
-    });
+    return groupIds.filter((_, at) => (prefix + (heads[at]?.text() ?? '')).startsWith(keys.dead));
   }
 
-  /** Adds only the latest of the times that have passed. Returns the error's message if this process cannot use the timing. */
-  #plan(state: ScheduleState, now: number): Due | string {
+  /** Drops the schedule's surplus dead letters, and returns why it cannot add a job in this try. */
+  async #findObstacle(
+    state: ScheduleState,
+    blocked: readonly string[],
+    options: CallOptions,
+  ): Promise<Outcome | undefined> {
+    const { groupId, maxDepth } = state.schedule;
+    if (groupId !== undefined && blocked.includes(groupId))
+      return { kind: 'refused', reason: `a dead letter blocks the group ${JSON.stringify(groupOfId(groupId))}` };
+    try {
+      if (await dropSurplus(this.#store, state, options)) return { kind: 'conflict' };
+    } catch (error) {
+      return refusalOf(error, options);
+    }
+    if (state.queueDepth < maxDepth) return undefined;
+    return { kind: 'refused', reason: `the queue has reached its maxDepth of ${maxDepth}` };
+  }
+
+  /** Adds only the latest of the times that have passed. Refuses a timing that this process cannot use. */
+  #plan(state: ScheduleState, now: number): Due | Outcome {
     const store = this.#store;
     try {
       const { lastAt, nextAt } = this.#timesOf(state, now);
       const { op } = jobOf(store, state, lastAt, 'due');
-      return { state, nextAt, ops: [...storeOps(store, state.id, { ...state.schedule, lastAt }, nextAt), op] };
+      const ops = [...storeOps(store, state.id, { ...state.schedule, lastAt }, nextAt), op];
+      return { kind: 'due', state, nextAt, ops };
     } catch (error) {
-      if (isQuorateError(error, 'INVALID_ARGUMENT')) return messageOf(error);
+      if (isQuorateError(error, 'INVALID_ARGUMENT')) return { kind: 'refused', reason: messageOf(error) };
       throw error;
     }
   }
@@ -132,9 +144,14 @@ export class DueJobs {
     try {
       return (await txn.commit(options)).ok ? undefined : { kind: 'conflict' };
     } catch (error) {
-      const isRefusal = isQuorateError(error) && error.outcome === 'notApplied' && !isUnavailable(error);
-      if (!isRefusal || options.signal?.aborted === true) throw error;
-      return { kind: 'refused', reason: messageOf(error) };
+      return refusalOf(error, options);
     }
   }
+}
+
+/** Throws `error` again, unless it concerns only the schedules of its request. */
+function refusalOf(error: unknown, { signal }: CallOptions): Outcome {
+  const isRefusal = isQuorateError(error) && error.outcome === 'notApplied' && !isUnavailable(error);
+  if (!isRefusal || signal?.aborted === true) throw error;
+  return { kind: 'refused', reason: messageOf(error) };
 }

@@ -25,12 +25,12 @@ describe.runIf(requirePeer('quorate'))('the schedules of a queue', () => {
     const { app, queue, clock, json, screen, overdue, metrics } = await start();
     await queue.add('fail', { group: 'blocked' });
     await queue.add('hang', { group: 'full' });
-    await queue.schedule(odd, every, 'fail');
+    await queue.schedule('failing', every, 'fail');
     await queue.schedule('blocked', { every: 20_000 }, 'done', { group: 'blocked' });
     await queue.schedule('busy', every, 'hang');
     await queue.schedule('fine', every, 'done');
     await app.queue('reports', { maxGroupDepth: 1 }).schedule('group', every, 'done', { group: 'full' });
-    await app.queue('reports', { maxDepth: 1 }).schedule('queue', every, 'done');
+    await app.queue('reports', { maxDepth: 1 }).schedule(odd, every, 'done');
     const run = ({ value }: { value: unknown }): unknown =>
       value === 'fail' ? Promise.reject(new Error('bounce')) : value === 'hang' && hang();
     inBackground(queue.process(run, { attempts: 1, concurrency: 4 }));
@@ -38,8 +38,7 @@ describe.runIf(requirePeer('quorate'))('the schedules of a queue', () => {
     const delays = {
       blocked: 'group-blocked',
       group: 'group-full',
-      queue: 'queue-full',
-      [odd]: 'dead-letters',
+      [odd]: 'queue-full',
     } as const;
     const { items = [] } = (await overdue()) ?? {};
     expect(Object.fromEntries(items.map((item) => [item.name, item.error]))).toEqual(
@@ -50,7 +49,7 @@ describe.runIf(requirePeer('quorate'))('the schedules of a queue', () => {
     expect(JSON.stringify(await screen('queue', { name, view: 'schedules' }))).toMatch(
       /every 20s.*a dead letter blocks its group/,
     );
-    expect(await metrics()).toContain('quorate_work_stuck_items{problem="queue-schedules-overdue"} 4');
+    expect(await metrics()).toContain('quorate_work_stuck_items{problem="queue-schedules-overdue"} 3');
   });
 
   it('are reported without a consumer, but not during a deploy', async () => {

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, type Job, type ProcessOptions, type Timing } from '../../../../client/index.ts';
+import { silentLogger } from '../../../../client/lib/logger.ts';
+import { parseScheduledJobId } from '../../../../common/recipes/queue-schedules.ts';
 import { queueKeys } from '../../../../common/recipes/queue.ts';
 import type { TestClusterOptions } from '../../../../testing/index.ts';
 import { startWithClients, waitFor } from '../../fixture.ts';
@@ -200,25 +202,79 @@ describe('a due time', () => {
     expect(started).toEqual(['a@60', 'a@240']);
   });
 
-  it('follows dead letters, until the schedule has ten', async () => {
-    const { cluster, queue, consume, started, advanceTo } = await start();
-    await queue.schedule('a', { every: 1_000 }, 'a');
-    await queue.schedule('a:b', { every: 10_000 }, 'b');
-    consume((job) => job.value === 'a' && fail(), { attempts: 1 });
-    await advanceTo(30.5);
-    const countOf = (value: string) => started.filter((job) => job.startsWith(value)).length;
-    expect([countOf('a'), countOf('b')]).toEqual([10, 3]);
-    await queue.deleteDeadLetter(String((await queue.deadLetters().next()).value?.id));
-    await cluster.advance(400);
-    expect(started.at(-1)).toBe('a@30');
-  });
-
   it('keeps scheduledAt through a retry, and adds the missed time when the job becomes a dead letter', async () => {
     const { queue, consume, started, advanceTo } = await start();
     await queue.schedule('acme', EACH_MINUTE, 'a');
     consume(fail, { attempts: 2, backoff: 70_000 });
     await advanceTo(135);
     expect(started).toEqual(['a@60', 'a@60', 'a@120']);
+  });
+});
+
+describe('a due schedule with dead letters', () => {
+  /** Returns the seconds for which the dead letters were due, and NaN for other jobs. */
+  async function lettersOf(client: Client): Promise<number[]> {
+    const letters = await Array.fromAsync(queueOf(client).deadLetters());
+    return letters.map(({ id }) => (parseScheduledJobId(id)?.at ?? NaN) / 1_000);
+  }
+
+  it.each([undefined, 'acme'])('drops and logs all but the newest nine, and runs (group: %s)', async (group) => {
+    const { cluster, other, queue, consume, started, advanceTo } = await start();
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => warnings.push(text) };
+    const owner = await cluster.connect('owner', { namespace: 'app/', logger });
+    await queue.schedule('a', { every: 1_000 }, 'a', group === undefined ? {} : { group });
+    await queue.schedule('a:b', { every: 7_000 }, 'b');
+    consume(() => cluster.now < 13_000 && fail(), { attempts: 1, skipDeadLetters: true }, owner);
+    await advanceTo(15.5);
+    expect(started.filter((job) => job.startsWith('a'))).toHaveLength(15);
+    expect((await lettersOf(other)).toSorted((a, b) => a - b)).toEqual([4, 5, 6, 7, 7, 8, 9, 10, 11, 12]);
+    expect(warnings.filter((text) => text.includes('dropped'))).toEqual(
+      [1, 2, 3].map((second) => expect.stringMatching(`dead letter .*00:00:0${second}.*: no report$`)),
+    );
+    expect((await other.kv.get(KEYS.depth))?.text()).toBe('10');
+    expect(await other.kv.count({ prefix: KEYS.ids })).toBe(10);
+    expect(await other.kv.count({ prefix: KEYS.aside })).toBe(group === undefined ? 0 : 9);
+  });
+
+  it.each([
+    { limits: { maxDepth: 6 }, kept: [5, 6] },
+    { limits: { maxDepth: 1 }, kept: [6] },
+    { limits: { maxGroupDepth: 4 }, kept: [5, 6] },
+  ])('keeps none if they take the room under %j', async ({ limits, kept }) => {
+    const { other, consume, advanceTo } = await start();
+    await queueOf(other, limits).schedule('a', { every: 1_000 }, 'a', { group: 'acme' });
+    consume(fail, { attempts: 1, skipDeadLetters: true });
+    await advanceTo(6.5);
+    expect(await lettersOf(other)).toEqual(kept);
+  });
+
+  it('never drops one that blocks its present or its former group', async () => {
+    const { other, queue, consume, started, advanceTo } = await start();
+    const small = queueOf(other, { maxDepth: 3 });
+    await small.schedule('a', { every: 1_000 }, 'a', { group: 'acme' });
+    consume(fail, { attempts: 1 });
+    await advanceTo(1.5);
+    await queue.add('x', { group: 'acme' });
+    await advanceTo(4.5);
+    expect(await lettersOf(other)).toEqual([1]);
+    await small.schedule('a', { every: 1_000 }, 'a');
+    await advanceTo(7.5);
+    expect(await lettersOf(other)).toEqual([1, 7]);
+    expect(started).not.toContain('x@NaN');
+  });
+
+  it('drops any number of triggered ones', async () => {
+    const { cluster, other, queue, consume, advanceTo } = await start();
+    await queue.schedule('a', EACH_MINUTE, 'a');
+    consume(fail, { attempts: 1 });
+    for (let second = 1; second <= 50; second += 1) {
+      await cluster.advanceUntil(queue.trigger('a'));
+      await advanceTo(second);
+    }
+    expect(await lettersOf(other)).toHaveLength(50);
+    await advanceTo(62);
+    expect(await lettersOf(other)).toHaveLength(10);
   });
 });
 
