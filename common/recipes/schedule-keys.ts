@@ -4,6 +4,7 @@
  *   spec          the rule and options
  *   last          the newest claimed or missed slot, with its claim ID. It never decreases, so each slot runs once
  *   asked         the slot of the latest manually triggered run
+ *   unused        how long no instance has confirmed the stored options, if an instance has other ones
  *   live/SLOT     exists while the slot is claimed, attached to the lease of the claiming instance
  *   runs/SLOT     the run record
  */
@@ -26,6 +27,7 @@ export class ScheduleKeys {
   readonly spec: string;
   readonly last: string;
   readonly triggered: string;
+  readonly unused: string;
   readonly live: string;
   readonly runs: string;
 
@@ -39,6 +41,7 @@ export class ScheduleKeys {
     this.spec = `${prefix}spec`;
     this.last = `${prefix}last`;
     this.triggered = `${prefix}asked`;
+    this.unused = `${prefix}unused`;
     this.live = `${prefix}live/`;
     this.runs = `${prefix}runs/`;
   }

@@ -51,11 +51,28 @@ export interface RunRecord {
   readonly isFinal?: true;
 }
 
+/**
+ * The value of a schedule's `unused` key, which instances write if their options differ from the stored ones. It applies
+ * only if it is newer than the `spec` key.
+ */
+export interface Unused {
+  /** The time in which the cluster has served, and no instance has confirmed the stored options. */
+  readonly ms: number;
+  /** The `version` option of the instance that has written the key. */
+  readonly version: number;
+  /** The revision at which that instance has registered. */
+  readonly registeredAt: number;
+}
+
+/** Stored options that are unused for this long are replaced, or reported if their version is higher. */
+export const UNUSED_MS = 600_000;
+
 /** The options in a schedule's `spec` key that members read. Only the SDK can validate the others. */
 export interface SpecTiming {
   readonly overlap: 'forbid' | 'queue' | 'allow';
   readonly spread: number;
   readonly retries: number;
+  readonly version: number;
 }
 
 const STATES: ReadonlySet<unknown> = new Set(['running', 'succeeded', 'failed', 'overlapped', 'missed']);
@@ -93,11 +110,18 @@ export function runFrom(text: string): RunRecord | undefined {
   };
 }
 
+export function unusedFrom(text: string): Unused | undefined {
+  const { ms, version, registeredAt } = parseJsonObject(text);
+  const isValid = typeof ms === 'number' && typeof version === 'number' && typeof registeredAt === 'number';
+  return isValid ? { ms, version, registeredAt } : undefined;
+}
+
 export function timingFrom(text: string): SpecTiming {
-  const { overlap, spread, retries } = parseJsonObject(text);
+  const { overlap, spread, retries, version } = parseJsonObject(text);
   return {
     overlap: overlap === 'queue' || overlap === 'allow' ? overlap : 'forbid',
     spread: typeof spread === 'number' ? Math.max(0, spread) : 0,
     retries: typeof retries === 'number' ? retries : 0,
+    version: typeof version === 'number' ? version : 0,
   };
 }

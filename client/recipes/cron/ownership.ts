@@ -1,6 +1,6 @@
 /** Distinguishes a cron schedule's own keys from application keys under the same `cron/NAME/` prefix. */
 import { exactSlot, type ScheduleKeys, slotOfKey } from '../../../common/recipes/schedule-keys.ts';
-import { lastFrom, runFrom } from '../../../common/recipes/schedule-records.ts';
+import { lastFrom, runFrom, unusedFrom } from '../../../common/recipes/schedule-records.ts';
 import { invalidArgument } from '../../core/quorate-error.ts';
 import type { KeyRange } from '../../wire/key-range.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
@@ -33,6 +33,7 @@ export function recordRanges(entries: readonly KeyValue[], keys: ScheduleKeys): 
   const [spec, last] = [keys.spec, keys.last].map((name) => entries.find(({ key }) => key === name));
   return [
     ...(scheduleExists(spec, last) ? [keys.spec, keys.last, keys.triggered] : []),
+    ...selectRanges(entries, (kv) => kv.key === keys.unused && unusedFrom(kv.text()) !== undefined),
     ...selectRanges(entries, ({ key, lease }) => slotOfKey(keys.live, key) !== undefined && lease !== undefined),
     ...selectRanges(entries, (kv) => slotOfKey(keys.runs, kv.key) !== undefined && runFrom(kv.text()) !== undefined),
   ];

@@ -17,13 +17,14 @@ import type { CronDeps } from './cron-deps.ts';
 import { ChangeSignal } from '../../calls/change-signal.ts';
 import { ownerOf, perform } from './perform.ts';
 import { nextStep, type Step } from './plan.ts';
-import { isSame, register } from './registration.ts';
+import { isSame, register, type Registration } from './registration.ts';
 import { slotsInForce } from './rule-change.ts';
 import type { ParseRule } from './rule-parser.ts';
 import type { CronJob, CronRun } from './run.ts';
 import type { LocalOptions, Spec } from './spec.ts';
 import { timingSlots } from './timing.ts';
 import { TrustedTime } from './trusted-time.ts';
+import { UnusedOptions } from './unused-options.ts';
 import { enclosingTasks, type Task } from '../supervision/running-tasks.ts';
 import { stopReason } from '../supervision/stopping.ts';
 
@@ -66,6 +67,8 @@ export class Schedule implements AsyncDisposable {
   readonly #joinedAt: number;
   #mirror = new RangeMirror();
   readonly #changes: ChangeSignal;
+  /** Wakes `#checkOptions`, which must not wait for a claim. */
+  readonly #optionChanges: ChangeSignal;
   readonly #closing = new AbortController();
   /** The claims that this instance is working on, and their runs. */
   readonly #runs = new Map<Promise<void>, readonly Attempt[]>();
@@ -76,7 +79,8 @@ export class Schedule implements AsyncDisposable {
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
   /** Whether this instance's last run has exceeded its `progressTimeout`. The other instances then go first. */
   #hasStalled = false;
-  #isRegistered = false;
+  /** The revision of this instance's first registration, which orders the instances. */
+  #registeredAt: number | undefined;
   /** The ID of this instance's last claim. While the `last` key holds it, this instance claims the next run at once. */
   #claim: string;
   #claimDelay = { what: '', at: 0 };
@@ -89,10 +93,11 @@ export class Schedule implements AsyncDisposable {
     this.#time = new TrustedTime(args.deps);
     this.#joinedAt = args.deps.clock.wallTime();
     this.#changes = new ChangeSignal(args.deps.clock);
+    this.#optionChanges = new ChangeSignal(args.deps.clock);
     this.#claim = randomId(args.deps.random, 2);
     const withdraw = callbackObservers.get(args.deps.logger)?.expects(ownerOf(args.name), this.#msUntilFirstRun());
     if (withdraw !== undefined) this.#closing.signal.addEventListener('abort', withdraw);
-    const loops = runDetached(() => Promise.allSettled([this.#watch(), this.#follow()]));
+    const loops = runDetached(() => Promise.allSettled([this.#watch(), this.#follow(), this.#checkOptions()]));
     this.#work = args.deps.tasks.track(
       this.#task,
       loops.then(() => Promise.allSettled(this.#runs.keys())),
@@ -146,6 +151,7 @@ export class Schedule implements AsyncDisposable {
       for await (const batch of watch({ prefix: this.#keys.prefix }, { initial: true, signal })) {
         this.#mirror.apply(batch);
         this.#changes.notify();
+        this.#optionChanges.notify();
       }
       // If closing this schedule did not end the watch, the client has closed, so close the schedule too.
       if (!signal.aborted) void this.close();
@@ -159,6 +165,24 @@ export class Schedule implements AsyncDisposable {
       const waitMs = await this.#step(signal);
       await this.#changes.after(seen, Math.min(Math.max(waitMs, 1), SLEEP_MS_MAX), signal);
     });
+  }
+
+  async #checkOptions(): Promise<void> {
+    const { deps, name } = this.#args;
+    const { signal } = this.#closing;
+    const unused = new UnusedOptions(deps, name, this.#keys, this.#ownRegistration());
+    await this.#untilClosed(async () => {
+      const seen = this.#optionChanges.count;
+      const at = this.#registeredAt;
+      const waitMs =
+        at !== undefined && this.#mirror.isKnown ? await unused.step(this.#mirror.keys, at, signal) : Infinity;
+      await this.#optionChanges.after(seen, Math.max(waitMs, 1), signal);
+    });
+  }
+
+  #ownRegistration(): Registration {
+    const { deps, spec, parse } = this.#args;
+    return { spec, claim: this.#claim, now: () => deps.memberTime() ?? deps.clock.wallTime(), parse };
   }
 
   /** Repeats `work` until the schedule or client closes. Logs and retries errors, since an operator may fix them. */
@@ -182,7 +206,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Registers the schedule or claims its due runs. Returns the milliseconds to sleep before the next step. */
   async #step(signal: AbortSignal): Promise<number> {
-    const { deps, spec: own, parse } = this.#args;
+    const { deps } = this.#args;
     if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
     // A client from `createClient` can start a schedule before it detects etcd.
     if (!deps.isExactlyOnce()) {
@@ -191,12 +215,12 @@ export class Schedule implements AsyncDisposable {
       return 0;
     }
     const { spec, last, triggered, retries, isCatchingUp } = readScheduleState(this.#mirror.keys, this.#keys);
-    if (!this.#isRegistered || spec === undefined || last === undefined) {
-      const memberNow = (): number => deps.memberTime() ?? deps.clock.wallTime();
-      const result = await register(deps, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);
-      this.#isRegistered = true;
+    if (this.#registeredAt === undefined || spec === undefined || last === undefined) {
+      const { isWritten, revision } = await register(deps, this.#keys, this.#ownRegistration(), signal);
+      this.#registeredAt ??= revision;
+      this.#optionChanges.notify();
       this.#registration.resolve();
-      return result === 'written' || spec === undefined || last === undefined ? OWN_EVENT_MS : 0;
+      return isWritten || spec === undefined || last === undefined ? OWN_EVENT_MS : 0;
     }
     const calendar = this.#calendar(spec).withTriggered(triggered);
     const now = this.#time.now();

@@ -25,7 +25,7 @@ import { ClusterCron } from './cluster-cron.ts';
 import type { CronDeps } from './cron-deps.ts';
 import { findGrammarError } from './crontab.ts';
 import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.ts';
-import { readRule } from './registration.ts';
+import { hasRule } from './registration.ts';
 import { loadParser } from './rule-parser.ts';
 import type { CronJob } from './run.ts';
 import { Schedule } from './schedule.ts';
@@ -205,7 +205,7 @@ export class Schedules {
     const spec = { ...newTiming({ rule, timezone, dayFields, every }, parse), ...policy };
     const grammarError = findGrammarError(spec.rule);
     if (grammarError !== undefined) {
-      if ((await readRule(this.#deps, ScheduleKeys.of(name))) !== spec.rule) throw grammarError;
+      if (!(await hasRule(this.#deps, ScheduleKeys.of(name), spec.rule))) throw grammarError;
       this.#deps.logger.warn(`schedule ${JSON.stringify(name)} keeps the malformed ${grammarError.detail}`);
     }
     if (options.replace === true) void this.#open.get(name)?.close({ timeout: Infinity });

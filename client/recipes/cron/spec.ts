@@ -1,6 +1,6 @@
 /** Validates the options of a schedule and fills in their defaults. */
 import type { ProgressOptions } from '../../api/progress.ts';
-import { parseJsonObject } from '../../../common/recipes/fields.ts';
+import { parseJsonObject, stringOrUndefined } from '../../../common/recipes/fields.ts';
 import { slotIn, slotText } from '../../../common/recipes/schedule-keys.ts';
 import type { SpecTiming } from '../../../common/recipes/schedule-records.ts';
 import { TTL_MS_MAX } from '../../calls/expiring-writes.ts';
@@ -34,7 +34,10 @@ export interface CronOptions extends Omit<RuleTiming, 'every'>, OutageOptions, P
   readonly spread?: number;
   /** The number of runs to retain in the history, from 1 to 1,000. Default: 50. */
   readonly keep?: number;
-  /** The version of these options. The highest version wins, and among equals the latest registration. Default: 0. */
+  /**
+   * The version of these options. The highest version wins, and among equals the latest registration, until no live
+   * instance has had its options for ten minutes. Default: 0.
+   */
   readonly version?: number;
   /**
    * Closes this client's schedule of the same name, if it has one, instead of rejecting with INVALID_ARGUMENT. Use it
@@ -99,7 +102,14 @@ export interface LocalOptions {
   readonly expectedMs: number | undefined;
 }
 
-export type StoredSpec = Spec & SpecTiming & TimingChange;
+export type StoredSpec = Spec & SpecTiming & TimingChange & Origin;
+
+interface Origin {
+  /** Set if the instance that has stored the options also confirms them, so that they can be replaced when unused. */
+  readonly isRevocable?: true | undefined;
+  /** A malformed rule that was replaced because it was unused. Its instances may still start. */
+  readonly formerRule?: string | undefined;
+}
 
 interface TimingChange {
   /**
@@ -176,7 +186,11 @@ export function storedSpecFrom(text: string): StoredSpec | undefined {
   try {
     // Release 0.11.0 stores an interval together with the rule that it has replaced.
     const timing = timingIn(stored['every'] === undefined ? stored : { every: stored['every'] });
-    return { ...timing, ...policyFrom(stored), since, carried: slotsFrom(stored['carried']) };
+    const origin: Origin = {
+      isRevocable: stored['isRevocable'] === true || undefined,
+      formerRule: stringOrUndefined(stored['formerRule']),
+    };
+    return { ...timing, ...policyFrom(stored), ...origin, since, carried: slotsFrom(stored['carried']) };
   } catch {
     return undefined;
   }

@@ -50,6 +50,17 @@ const KINDS: Readonly<Record<string, Kind>> = {
       advice: `start an instance, or check the log of a running one: an alarm pauses schedules. If the schedule is no longer used: ${suggest('cron rm', [name])}`,
     }),
   },
+  'schedule-pinned': {
+    subject: 'schedule',
+    // The schedule still runs, and an instance of 0.11.0 may have the version.
+    level: 'hint',
+    describe: ({ name, short, age, error }) => ({
+      headline: `schedule ${short} follows an unused version`,
+      what: `no instance has confirmed the options of the schedule ${name} for ${age}: ${error}`,
+      effect: 'the instances follow the stored timing and options instead of their own',
+      advice: `raise the schedule's version to at least the stored one. Or run ${suggest('cron rm', [name])}, which deletes its history and lets the instances register again`,
+    }),
+  },
   'run-hung': {
     subject: 'schedule',
     describe: ({ name, short, count, client, age }) => ({
@@ -115,7 +126,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
       headline: `queue ${short} has ${pluralize(count, 'overdue schedule')}`,
       what: `${pluralize(count, 'schedule')} of the queue ${name} ${count === 1 ? 'has' : 'have'} been due for ${count === 1 ? '' : 'up to '}${age}${errorsText(items.map(quoted), count)}`,
       effect: 'these schedules add no job until the cause is resolved',
-      advice: `${suggest('queues schedules', [name])} lists each schedule with its cause. Start a consumer, or retry or discard the dead letters. If a schedule is no longer used: ${suggest('queues unschedule', [name, 'ID'])}`,
+      advice: `${suggest('queues schedules', [name])} lists each schedule with its cause. Start a consumer, unblock the group, or make room in the queue. If a schedule is no longer used: ${suggest('queues unschedule', [name, 'ID'])}`,
     }),
   },
   'feed-stalled': {

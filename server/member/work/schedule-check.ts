@@ -1,6 +1,13 @@
-/** Checks a cron schedule for runs that keep failing, were interrupted, hang or are overdue. */
+/** Checks a cron schedule for runs that keep failing, were interrupted, hang or are overdue, and for an unused version. */
 import { ROOT, ScheduleKeys, slotOfKey, unescapeScheduleName } from '../../../common/recipes/schedule-keys.ts';
-import { lastFrom, runFrom, type RunRecord, timingFrom } from '../../../common/recipes/schedule-records.ts';
+import {
+  lastFrom,
+  runFrom,
+  type RunRecord,
+  timingFrom,
+  UNUSED_MS,
+  unusedFrom,
+} from '../../../common/recipes/schedule-records.ts';
 import type { ByteString } from '../../lib/bytes.ts';
 import type { KeyValue } from '../../state/model/result.ts';
 import type { RecipeObject } from '../recipe-index.ts';
@@ -58,7 +65,7 @@ export async function checkSchedule(
     lateMs: now - (lastFrom(recordOf(keyIndex.live(keys.last)))?.next ?? NaN) - spread,
   };
   // The state can change while `failing` waits.
-  const others = [...hung(state, schedule), ...overdue(state, schedule)];
+  const others = [...hung(state, schedule), ...overdue(state, schedule), ...pinned(state, keys)];
   const unfinished = unfinishedRuns(state, schedule);
   const interruptions = interrupted(state, schedule, unfinished);
   const failures = await failing(state, unfinished, lostRuns);
@@ -68,6 +75,17 @@ export async function checkSchedule(
 function overdue(state: WorkState, { keys, lateMs }: Schedule): readonly Problem[] {
   const isOverdue = lateMs >= OVERDUE_MS && keysUnder(state, keys.live, 1).length === 0;
   return isOverdue ? [{ code: 'schedule-overdue', count: 1, ageMs: lateMs }] : [];
+}
+
+/** Reports a stored version that no instance has, and that is too high for the instances to replace. */
+function pinned({ machine: { keyIndex }, ageOf }: WorkState, keys: ScheduleKeys): readonly Problem[] {
+  const [spec, entry] = [keyIndex.live(keys.spec), keyIndex.live(keys.unused)];
+  if (spec === undefined || entry === undefined || entry.modRevision < spec.modRevision) return [];
+  const unused = unusedFrom(recordOf(entry));
+  const { version } = timingFrom(recordOf(spec));
+  if (unused === undefined || unused.ms < UNUSED_MS || unused.version >= version) return [];
+  const error = `the stored version is ${version}, and an instance has version ${unused.version}`;
+  return [{ code: 'schedule-pinned', count: 1, ageMs: UNUSED_MS + ageOf(entry.modRevision), error }];
 }
 
 /** Returns the runs since the last success, newest first, except those that were skipped, have not started or are in progress. */

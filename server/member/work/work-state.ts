@@ -10,6 +10,7 @@ import type { RecipeObject } from '../recipe-index.ts';
 export const PROBLEM_CODES = [
   'schedule-failing',
   'schedule-overdue',
+  'schedule-pinned',
   'run-hung',
   'run-interrupted',
   'dead-letters',

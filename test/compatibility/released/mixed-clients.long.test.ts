@@ -190,7 +190,9 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['previous', 'curr
       await rolledBack.close();
       await expectRun(reverted, every);
       // No instance has overwritten the registration of a later one.
-      expect((await kv.get('cron/deployed/spec'))?.version).toBe(4);
+      const spec = await kv.get('cron/deployed/spec');
+      expect(spec?.version).toBe(4);
+      expect(spec?.text()).not.toContain('isRevocable');
       expect(new Set(runs.map(({ at }) => at)).size).toBe(runs.length);
       await reverted.close();
     });

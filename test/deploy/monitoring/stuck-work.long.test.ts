@@ -3,8 +3,10 @@ import { PROBLEM_CODES } from '../../../server/member/work/work-state.ts';
 import { requirePeer } from '../../harness/etcd.ts';
 import { runRuleTest } from './rule-test.ts';
 
-/** A healthy deploy can cause `run-interrupted`, and a bulk import `group-backlog`, so they have no alert. */
-const ALERTING_CODES = PROBLEM_CODES.filter((code) => code !== 'run-interrupted' && code !== 'group-backlog');
+/** A healthy deploy can cause `run-interrupted`, and a bulk import `group-backlog`, so they have no alert. A pinned schedule still runs. */
+const ALERTING_CODES = PROBLEM_CODES.filter(
+  (code) => code !== 'run-interrupted' && code !== 'group-backlog' && code !== 'schedule-pinned',
+);
 const ALERTS: Readonly<Record<(typeof ALERTING_CODES)[number], string>> = {
   'schedule-failing': 'QuorateScheduleFailing',
   'schedule-overdue': 'QuorateScheduleOverdue',

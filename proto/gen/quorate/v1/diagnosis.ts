@@ -438,6 +438,7 @@ export interface StuckWork {
    *
    *   schedule-failing    the last `count` runs of a schedule failed or were lost
    *   schedule-overdue    no instance has started a run that is due
+   *   schedule-pinned     no instance has the stored version of a schedule. `error` names the versions
    *   run-hung            a run of a schedule does not end, and has blocked `count` later runs
    *   run-interrupted     since the last success, `count` runs of a schedule were interrupted or lost, and not repeated
    *   dead-letters        a queue has `count` dead letters

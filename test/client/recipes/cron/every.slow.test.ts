@@ -61,7 +61,7 @@ it('stores a rule or an interval in a fixed format', async () => {
     texts.push((await client.kv.get('cron/job/spec'))?.text().replace(/"since":"[^"]+",/, ''));
   }
   const stored = [rule, '{"every":60000,', '{"every":90000,', rule];
-  expect(texts).toEqual(stored.map((timing) => `${timing}${policy}"carried":[]}`));
+  expect(texts).toEqual(stored.map((timing) => `${timing}${policy}"isRevocable":true,"carried":[]}`));
 });
 
 it.each([

@@ -31,8 +31,8 @@ export class Instances {
     this.cluster = cluster;
   }
 
-  static async create(): Promise<Instances> {
-    return new Instances(await startCluster({ members: 3 }));
+  static async create(members: 1 | 3 = 3): Promise<Instances> {
+    return new Instances(await startCluster({ members }));
   }
 
   async start(

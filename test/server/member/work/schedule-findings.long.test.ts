@@ -205,6 +205,24 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
   });
 });
 
+describe.runIf(requirePeer('quorate'))('schedule-pinned', () => {
+  it('is a hint from ten minutes after the last instance of a higher version, until one starts', async () => {
+    const { client, clock, codes, codesEvery, findings } = await start();
+    const yearly = { rule: '0 0 1 1 *', timezone: 'UTC', version: 2 };
+    await (await client('stable')).cron('sync', everyMinute, () => {});
+    const app = await client('canary');
+    const canary = await app.cron('sync', yearly, () => {});
+    await clock.advance(MINUTE);
+    await canary.close();
+    expect([await codesEvery(9.9 * MINUTE, 1), await codesEvery(2.1 * MINUTE, 1)]).toEqual([[''], ['schedule-pinned']]);
+    const what = expect.stringMatching('shop/cron/sync .*stored version is 2, and an instance has version 0');
+    expect(await findings()).toMatchObject([{ level: 'hint', what }]);
+    await app.cron('sync', yearly, () => {});
+    await clock.advance(1_000);
+    expect(await codes()).toEqual([]);
+  });
+});
+
 describe.runIf(requirePeer('quorate'))('run-interrupted', () => {
   const throwsAtStop: CronJob = ({ stopSignal }) => aborted(stopSignal).then(() => stopSignal.throwIfAborted());
 
