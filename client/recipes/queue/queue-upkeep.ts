@@ -4,15 +4,13 @@ import { traceWork } from '../../api/tracing.ts';
 import { cmp, type Condition, del, get } from '../../api/txn.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
 import { repairGroups } from './group-repair.ts';
+import { type FateRules, fateOfJob, type Setback } from './job-fate.ts';
 import { isUnchanged } from './queue-jobs.ts';
 import { QueueScheduler } from './queue-scheduler.ts';
 import { BACK, frontPlace, type QueueStore } from './queue-store.ts';
+import { testerOf } from './suspects.ts';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.ts';
 
-/** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
-const LOSSES_MAX = 10;
-/** The limit for a job that was lost together with other jobs, any of which may have been the cause. */
-const SHARED_LOSSES_MAX = 20;
 /** The delayed jobs that one transaction requeues. Each takes two operations, and is sent again with its payload. */
 const DUE_JOBS_MAX = BATCH_OPS / 2;
 const DUE_BYTES_MAX = 512 * 1024;
@@ -24,11 +22,13 @@ const RETURN_MS_MAX = 10_000;
 export class QueueUpkeep {
   readonly #worker: Worker;
   readonly #store: QueueStore;
-  readonly #skipsDeadLetters: boolean;
+  readonly #rules: FateRules;
   readonly #consumers: FollowedRange;
   /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
   #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
   #isOldest = false;
+  /** The last record of each consumer that lives, or that has left since the last recovery of jobs. */
+  readonly #records = new Map<string, KeyValue>();
   /** The revision of the consumer list for which the jobs of dead consumers were last requeued. */
   #recoveredAt = 0;
   /** No delayed job has a lower key, so a read skips the deleted keys before it. Undefined if there is no such job. */
@@ -38,13 +38,13 @@ export class QueueUpkeep {
   constructor(
     worker: Worker,
     store: QueueStore,
-    skipsDeadLetters: boolean,
+    rules: FateRules,
     consumers: FollowedRange,
     lostInOutage: string | undefined,
   ) {
     this.#worker = worker;
     this.#store = store;
-    this.#skipsDeadLetters = skipsDeadLetters;
+    this.#rules = rules;
     this.#consumers = consumers;
     const waitsUntil = worker.deps.clock.now() + Math.min(worker.lease.ttlMs, RETURN_MS_MAX);
     if (lostInOutage !== undefined) this.#outage = { ownKey: this.#consumerKey(lostInOutage), waitsUntil };
@@ -58,15 +58,17 @@ export class QueueUpkeep {
     const { keys, revision } = this.#consumers;
     const own = keys.get(this.#consumerKey(this.#worker.lease.id));
     if (own === undefined) throw lost('the key of the consumer was deleted');
+    if (revision > this.#recoveredAt) for (const [key, kv] of keys) this.#records.set(key, kv);
     if (!this.#isOldest) {
       const isAhead = (kv: KeyValue): boolean =>
         kv.createRevision < own.createRevision && decodeConsumer(kv.text())?.stopping === false;
       if (keys.values().some(isAhead)) {
         this.#outage = undefined;
+        this.#forget(this.#departed());
         return undefined;
       }
       this.#isOldest = true;
-      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#skipsDeadLetters));
+      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#rules.skipDeadLetters));
       void this.#worker.spawn(new QueueScheduler(this.#worker, this.#store).run());
       void this.#worker.spawn(this.#watchDelayed());
     }
@@ -88,6 +90,7 @@ export class QueueUpkeep {
     const worker = this.#worker;
     const { kv } = worker.deps;
     const prefix = this.#store.keys.active;
+    const departed = this.#departed();
     const read = worker.deps.txn().then(get({ prefix }, { keysOnly: true }), get(this.#store.keys.limit));
     const { results, revision } = await worker.commit(read);
     const [{ entries } = { entries: [] }, limit] = results;
@@ -101,16 +104,32 @@ export class QueueUpkeep {
       const active = this.#consumers.keys.has(consumer) ? null : await worker.send((options) => kv.get(key, options));
       if (active === null) continue;
       const job = decodeJob(active);
-      const losses = job.losses + 1;
-      const lossesMax = jobCounts.get(consumer) === 1 ? LOSSES_MAX : SHARED_LOSSES_MAX;
-      const error =
-        job.error ?? (losses < lossesMax ? undefined : `${losses} consumers were lost while they had the job`);
+      const fate = fateOfJob(job, this.#setbackOf(job, consumer, jobCounts.get(consumer) === 1), this.#rules);
       // The consumer may be too new for the local list.
-      const isMoved = await this.#move([[active, { ...job, losses, error }]], place, cmp(consumer).absent());
-      if (isMoved) traceWork('queue.jobs', this.#store.name, 1, error === undefined ? 'recovered' : 'dead');
+      const isMoved = await this.#move([[active, fate.job]], place, cmp(consumer).absent());
+      if (isMoved) traceWork('queue.jobs', this.#store.name, 1, fate.kind === 'dead' ? 'dead' : 'recovered');
     }
+    if (this.#outage === undefined) this.#forget(departed);
     // A consumer that has left may have raised the limit, or lost a job to an operator, without filling the free slots.
     if (limit !== null) await this.#store.fillSlots(worker);
+  }
+
+  #setbackOf(job: StoredJob, consumer: string, isAlone: boolean): Setback {
+    const record = this.#records.get(consumer);
+    if (record === undefined) return { kind: 'lost', isAlone };
+    // The process was killed before its stop had ended, or its request to hand the job back has failed.
+    if (decodeConsumer(record.text())?.stopping === true) return { kind: 'outlasted' };
+    // A prime suspect was only passing through any consumer that is younger than its tester.
+    const hasOlderTester = (testerOf(job, this.#consumers.keys)?.joinedAt ?? Infinity) < record.createRevision;
+    return hasOlderTester ? { kind: 'interrupted' } : { kind: 'lost', isAlone };
+  }
+
+  #departed(): readonly string[] {
+    return [...this.#records.keys()].filter((key) => !this.#consumers.keys.has(key));
+  }
+
+  #forget(consumers: readonly string[]): void {
+    for (const key of consumers) this.#records.delete(key);
   }
 
   async #watchDelayed(): Promise<void> {
@@ -156,7 +175,10 @@ export class QueueUpkeep {
     ...conditions: Condition[]
   ): Promise<boolean> {
     const areUnchanged = jobs.map(([kv]) => isUnchanged(kv));
-    const ops = jobs.flatMap(([kv, job]) => [del(kv.keyBytes), this.#store.move(job, place, this.#skipsDeadLetters)]);
+    const ops = jobs.flatMap(([kv, job]) => [
+      del(kv.keyBytes),
+      this.#store.move(job, place, this.#rules.skipDeadLetters),
+    ]);
     return (
       await this.#worker.commit(
         this.#store.deps

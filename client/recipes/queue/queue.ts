@@ -5,7 +5,7 @@ import {
   isGroup,
   QUEUE_LIMIT_MAX,
 } from '../../../common/recipes/queue-groups.ts';
-import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
+import { countAttempts, decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
 import type { Lease } from '../../api/lease.ts';
 import type { StandardSchema } from '../../api/standard-schema.ts';
 import type { Op } from '../../api/txn.ts';
@@ -228,11 +228,11 @@ export class Queue<Input, Output = Input> {
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
     checkOptions('queue.process', options, PROCESS_OPTIONS);
-    const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = POLICIES.job.stopTimeout } = options;
+    const { concurrency = 1, attempts, backoff = 1_000, stopTimeout = POLICIES.job.stopTimeout } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     const { globalConcurrency, skipDeadLetters = false } = options;
     if (globalConcurrency !== undefined) checkInteger('globalConcurrency', globalConcurrency, 1, QUEUE_LIMIT_MAX);
-    checkInteger('attempts', attempts, 1);
+    if (attempts !== undefined) checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
     const { jobTimeout = Infinity, progressTimeout, schemaTimeout = 0 } = options;
     checkMs('jobTimeout', jobTimeout);
@@ -284,12 +284,13 @@ export class Queue<Input, Output = Input> {
     const { signal, timeout } = options;
     const prefix = this.#store.keys.dead;
     for await (const kv of this.#store.deps.kv.scan({ prefix }, { signal, timeout })) {
-      const { groupId, failures, losses, error = '', payload } = decodeJob(kv);
+      const job = decodeJob(kv);
+      const { groupId, error = '', payload } = job;
       const [id = ''] = kv.key.slice(prefix.length).split('/');
       yield {
         id,
         ...(groupId !== undefined && { group: groupOfId(groupId) }),
-        attempts: failures + losses,
+        attempts: countAttempts(job),
         error,
         payload,
       };
