@@ -89,7 +89,8 @@ export async function register(
   }
 }
 
-function pendingInBoth(
+/** Returns the scheduled times in `(decided, now]` that the stored timing and `slots` share. */
+export function pendingInBoth(
   old: StoredSpec | undefined,
   slots: Slots,
   parse: ParseRule,

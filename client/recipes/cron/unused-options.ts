@@ -3,13 +3,15 @@
  * The instances with other options count the time in the key `unused`, and an instance with the stored options deletes it.
  */
 import type { ScheduleKeys } from '../../../common/recipes/schedule-keys.ts';
-import { type Unused, UNUSED_MS, unusedFrom } from '../../../common/recipes/schedule-records.ts';
+import { lastFrom, type Unused, UNUSED_MS, unusedFrom } from '../../../common/recipes/schedule-records.ts';
 import { cmp, put } from '../../api/txn.ts';
 import { isUnavailable } from '../../core/quorate-error.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
+import { Calendar } from './calendar.ts';
 import type { CronDeps } from './cron-deps.ts';
-import { isSame, NEVER, register, type Registration } from './registration.ts';
-import { storedSpecFrom } from './spec.ts';
+import { isSame, NEVER, pendingInBoth, register, type Registration } from './registration.ts';
+import { type Spec, type StoredSpec, storedSpecFrom } from './spec.ts';
+import { timingSlots } from './timing.ts';
 
 /** Each write waits up to this much longer, so that the first one cancels the writes of the other instances. */
 const JITTER_MS = 10_000;
@@ -18,10 +20,12 @@ const QUIET_MS = { later: 10_000, same: 25_000, earlier: 40_000, absent: 50_000 
 /** A write that takes longer has met an outage, so the wait before it does not count. */
 const WRITE_MS = 5_000;
 
+type Entries = ReadonlyMap<string, KeyValue>;
+
 interface Plan {
   /** On the monotonic clock. */
   readonly at: number;
-  readonly write: (signal: AbortSignal) => Promise<unknown>;
+  readonly write: (signal: AbortSignal, entries: Entries) => Promise<unknown>;
 }
 
 export class UnusedOptions {
@@ -41,7 +45,7 @@ export class UnusedOptions {
   }
 
   /** Returns the milliseconds until the next step. `registeredAt` is the revision of this instance's registration. */
-  async step(entries: ReadonlyMap<string, KeyValue>, registeredAt: number, signal: AbortSignal): Promise<number> {
+  async step(entries: Entries, registeredAt: number, signal: AbortSignal): Promise<number> {
     const [specEntry, entry] = [entries.get(this.#keys.spec), entries.get(this.#keys.unused)];
     const basis = `${specEntry?.modRevision} ${entry?.modRevision}`;
     if (basis !== this.#basis) this.#plan = specEntry && this.#planFor(specEntry, entry, registeredAt);
@@ -52,7 +56,7 @@ export class UnusedOptions {
     // The next step makes a new plan, so a failed write starts its wait again.
     this.#basis = '';
     try {
-      await this.#plan.write(signal);
+      await this.#plan.write(signal, entries);
     } catch (error) {
       if (!isUnavailable(error)) throw error;
     }
@@ -84,7 +88,8 @@ export class UnusedOptions {
     const at = clock.now() + waitMs;
     const revisions = { spec: specEntry.modRevision, unused: entry?.modRevision ?? NEVER };
     if (isOver && !isOutranked && order === 'same') {
-      const write = async (signal: AbortSignal): Promise<void> => {
+      const write = async (signal: AbortSignal, entries: Entries): Promise<void> => {
+        if (this.#wouldSkipRun(stored, entries)) return;
         const { isWritten } = await register(this.#deps, keys, { ...this.#registration, replaces: revisions }, signal);
         const what = 'returns to the options of this instance, because no live instance has the stored ones';
         if (isWritten) logger.warn(`schedule ${JSON.stringify(this.#name)} ${what}`, own);
@@ -96,6 +101,18 @@ export class UnusedOptions {
       .if(cmp(keys.spec).modRevision.equals(revisions.spec), cmp(keys.unused).modRevision.equals(revisions.unused))
       .then(put(keys.unused, JSON.stringify(next)));
     return { at, write: (signal) => count.commit({ signal, timeout: WRITE_MS }) };
+  }
+
+  /** Whether a pending run of both rules is in time only under the stored options, as after a longer `spread`. */
+  #wouldSkipRun(stored: StoredSpec, entries: Entries): boolean {
+    const { spec: own, parse } = this.#registration;
+    const now = this.#registration.now();
+    const decided = lastFrom(entries.get(this.#keys.last)?.text() ?? '')?.slot ?? now;
+    const slot = pendingInBoth(stored, timingSlots(own, parse), parse, decided, now).at(-1);
+    if (slot === undefined) return false;
+    const isInTime = (spec: Spec, at: number): boolean =>
+      new Calendar(this.#name, spec, timingSlots(spec, parse)).isInTime(slot, at);
+    return isInTime(stored, now) && !isInTime(own, now + WRITE_MS);
   }
 }
 

@@ -58,6 +58,13 @@ it('neither doubles nor loses a run that both rules have, even if it is pending'
   expect(all.slots.filter((slot) => slot.endsWith(':00') && slot < '00:14')).toEqual(minutes);
 });
 
+it('waits for a run that the stored spread delays, if its own options would skip that run', async () => {
+  const stable = await join('stable', '*/10 * * * *', { missed: 'skip' });
+  await leave(await join('canary', '*/5 * * * *', { spread: 299_000 }));
+  expect(await ruleAt(16, stable)).toBe('*/10 * * * *');
+  expect(all.slots).toEqual(['00:05:00', '00:10:00']);
+});
+
 it('counts again after an instance with the stored options has run for a second', async () => {
   const stable = await join('stable', HOURLY);
   await leave(await join('canary', YEARLY));
