@@ -38,7 +38,7 @@ export async function holdPlace(
   const read = deps.txn().then(get({ prefix: keys.consumers }), get(holdKey));
   const [{ entries: consumers } = { entries: [] }, earlier = null] = (await read.commit(left())).results;
   const owner = consumers.find((kv) => kv.key === store.consumerOf(key));
-  if (owner?.lease === undefined || consumers.some((kv) => decodeConsumer(kv.text())?.endsHolds === false))
+  if (owner?.lease === undefined || consumers.some(isOfFormerRelease))
     return undefined;
   if (!store.hasFreshTime) await withRetries(deps, left(), store.fetchTime);
   const until = earlier === null ? store.now() + HOLD_MS_MAX : decodeHold(earlier.text()).until;
@@ -51,4 +51,10 @@ export async function holdPlace(
     put(holdKey, encodeHold({ until, groupId: isCanceled ? job.groupId : undefined })),
   ];
   return { ops, conditions: [cmp(owner.key).exists()] };
+}
+
+/** A consumer of 0.11.0 ends no hold. Its record lacks `globalConcurrency`. */
+function isOfFormerRelease(kv: KeyValue): boolean {
+  const record = decodeConsumer(kv.text());
+  return record !== undefined && record.globalConcurrency === undefined;
 }

@@ -3,9 +3,10 @@ import { PROBLEM_CODES } from '../../../server/member/work/work-state.ts';
 import { requirePeer } from '../../harness/etcd.ts';
 import { runRuleTest } from './rule-test.ts';
 
-/** A healthy deploy can cause `run-interrupted`, a bulk import `group-backlog`, and a long job `job-hung`, so they have no alert. */
+/** A healthy system can have these problems, as after a deploy or a bulk import, so they have no alert. */
+const HINTS = ['run-interrupted', 'group-backlog', 'job-hung', 'schedule-pinned'] as const;
 const ALERTING_CODES = PROBLEM_CODES.filter(
-  (code) => code !== 'run-interrupted' && code !== 'group-backlog' && code !== 'job-hung',
+  (code): code is Exclude<typeof code, (typeof HINTS)[number]> => !HINTS.some((hint) => hint === code),
 );
 const ALERTS: Readonly<Record<(typeof ALERTING_CODES)[number], string>> = {
   'schedule-failing': 'QuorateScheduleFailing',
