@@ -38,8 +38,7 @@ export async function holdPlace(
   const read = deps.txn().then(get({ prefix: keys.consumers }), get(holdKey));
   const [{ entries: consumers } = { entries: [] }, earlier = null] = (await read.commit(left())).results;
   const owner = consumers.find((kv) => kv.key === store.consumerOf(key));
-  if (owner?.lease === undefined || consumers.some(isOfFormerRelease))
-    return undefined;
+  if (owner?.lease === undefined || consumers.some(isOfFormerRelease)) return undefined;
   if (!store.hasFreshTime) await withRetries(deps, left(), store.fetchTime);
   const until = earlier === null ? store.now() + HOLD_MS_MAX : decodeHold(earlier.text()).until;
   const isCanceled = cause === 'canceled';
