@@ -58,13 +58,11 @@ export class QueueUpkeep {
     const { keys, revision } = this.#consumers;
     const own = keys.get(this.#consumerKey(this.#worker.lease.id));
     if (own === undefined) throw lost('the key of the consumer was deleted');
-    if (revision > this.#recoveredAt) for (const [key, kv] of keys) this.#records.set(key, kv);
     if (!this.#isOldest) {
       const isAhead = (kv: KeyValue): boolean =>
         kv.createRevision < own.createRevision && decodeConsumer(kv.text())?.stopping === false;
       if (keys.values().some(isAhead)) {
         this.#outage = undefined;
-        this.#forget(this.#departed());
         return undefined;
       }
       this.#isOldest = true;
@@ -90,7 +88,9 @@ export class QueueUpkeep {
     const worker = this.#worker;
     const { kv } = worker.deps;
     const prefix = this.#store.keys.active;
-    const departed = this.#departed();
+    const { keys: live } = this.#consumers;
+    const departed = [...this.#records.keys()].filter((key) => !live.has(key));
+    for (const [key, record] of live) this.#records.set(key, record);
     const read = worker.deps.txn().then(get({ prefix }, { keysOnly: true }), get(this.#store.keys.limit));
     const { results, revision } = await worker.commit(read);
     const [{ entries } = { entries: [] }, limit] = results;
@@ -109,7 +109,7 @@ export class QueueUpkeep {
       const isMoved = await this.#move([[active, fate.job]], place, cmp(consumer).absent());
       if (isMoved) traceWork('queue.jobs', this.#store.name, 1, fate.kind === 'dead' ? 'dead' : 'recovered');
     }
-    if (this.#outage === undefined) this.#forget(departed);
+    if (this.#outage === undefined) for (const key of departed) this.#records.delete(key);
     // A consumer that has left may have raised the limit, or lost a job to an operator, without filling the free slots.
     if (limit !== null) await this.#store.fillSlots(worker);
   }
@@ -122,14 +122,6 @@ export class QueueUpkeep {
     // A prime suspect was only passing through any consumer that is younger than its tester.
     const hasOlderTester = (testerOf(job, this.#consumers.keys)?.joinedAt ?? Infinity) < record.createRevision;
     return hasOlderTester ? { kind: 'interrupted' } : { kind: 'lost', isAlone };
-  }
-
-  #departed(): readonly string[] {
-    return [...this.#records.keys()].filter((key) => !this.#consumers.keys.has(key));
-  }
-
-  #forget(consumers: readonly string[]): void {
-    for (const key of consumers) this.#records.delete(key);
   }
 
   async #watchDelayed(): Promise<void> {

@@ -185,20 +185,21 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       await expect.poll(() => runs, PATIENT).toContain('acme report');
     });
 
-    it('consumers of both SDKs keep the group of a lost or retried job', async () => {
+    it('consumers of both SDKs keep the group of a job that outlasts a stop or is retried', async () => {
       const { client, current, old } = await queueWith('upkeep', 'a', 'b');
       const runs: string[] = [];
       const run = async ({ value, group, attempt, signal }: Job<string>): Promise<void> => {
-        runs.push(`${group} ${value}${attempt}`);
-        if (value === 'a' && attempt === 1) await once(signal, 'abort');
-        if (value === 'a' && attempt === 2) throw new Error('the second attempt fails');
+        const count = runs.push(`${group} ${value}${attempt}`);
+        if (count === 1) await once(signal, 'abort');
+        if (count === 2) throw new Error('the second run fails');
       };
       const stop = await consume(current, run, { stopTimeout: 0 });
       await expect.poll(() => runs, PATIENT).toEqual(['acme a1']);
       await stop();
       await consume(old, run, { concurrency: 2, backoff: 50 });
       await untilEmpty(current);
-      expect(runs).toEqual(['acme a1', 'acme a2', 'acme a3', 'acme b1']);
+      // The old SDK ignores the job's count of stops.
+      expect(runs).toEqual(['acme a1', 'acme a1', 'acme a2', 'acme b1']);
       expect((await client.kv.list({ prefix: 'queue/upkeep/heads/' })).entries).toEqual([]);
     });
 

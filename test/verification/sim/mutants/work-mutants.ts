@@ -84,8 +84,8 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/recipes/queue/queue-upkeep.ts',
-        find: 'revision > this.#recoveredAt) await',
-        replace: 'this.#recoveredAt === 0) await',
+        find: 'revision > this.#recoveredAt',
+        replace: 'this.#recoveredAt === 0',
       },
     ],
   },
