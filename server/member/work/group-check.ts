@@ -1,5 +1,5 @@
 /** Checks the groups of a work queue for jobs that block them, and for backlogs. */
-import { decodeJobHeader, type QueueKeys, type StoredJob } from '../../../common/recipes/queue.ts';
+import { countAttempts, decodeJobHeader, type QueueKeys, type StoredJob } from '../../../common/recipes/queue.ts';
 import type { ByteString } from '../../lib/bytes.ts';
 import { prefixKeyRange } from '../../state/model/key-range.ts';
 import type { KeyValue } from '../../state/model/result.ts';
@@ -103,9 +103,9 @@ export function deadHeadOf(
 function summaryOf(groups: readonly Group[]): Pick<Problem, 'ageMs' | 'items'> {
   const named = groups.toSorted((a, b) => b.waiting - a.waiting).slice(0, NAMED_GROUPS_MAX);
   const items = named.map(({ id, blocker }): ProblemItem => {
-    const { failures = 0, losses = 0, error, lastError } = blocker ?? {};
+    const { error, lastError } = blocker ?? {};
     // Another program can store any number, and the response has an unsigned integer.
-    const attempts = Math.max(0, Math.floor(failures + losses)) || 0;
+    const attempts = Math.max(0, Math.floor(blocker === undefined ? 0 : countAttempts(blocker))) || 0;
     return { item: id, failures: attempts, client: '', error: shortened(error ?? lastError) ?? '' };
   });
   return { ageMs: groups.reduce((most, { ageMs }) => Math.max(most, ageMs), 0), items };
