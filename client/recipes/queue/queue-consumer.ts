@@ -387,7 +387,8 @@ export class QueueConsumer<Value> {
     };
     // The timeout of `client.close` ends the lease, and the client accepts requests only until the abort listeners have run.
     const forget = onAbort(worker.lease.signal, abandon);
-    await worker.drain(this.#settings.stopTimeout, [unstarted, ...afterEnds]);
+    const drained = Promise.allSettled([unstarted, ...afterEnds]).then(() => this.#attemptDeps.holds.endReturned());
+    await worker.drain(this.#settings.stopTimeout, [drained]);
     forget();
     abandon();
   }

@@ -43,7 +43,8 @@ export class QueueHolds {
 
   onReturn(kv: KeyValue): void {
     this.#calling.delete(kv);
-    this.wake();
+    if (this.#worker.signal.aborted) void this.#worker.spawn(this.endReturned());
+    else this.wake();
   }
 
   /** The consumer starts no job that has left its slot up to `revision`. */
@@ -55,6 +56,14 @@ export class QueueHolds {
   /** Call it when the consumers have changed. */
   wake(): void {
     if (this.#holds !== undefined && this.#holds.keys.size > 0) this.#holds.changes.notify();
+  }
+
+  /** Ends this consumer's holds whose functions have returned. It replaces `run` during a stop, in which no job starts. */
+  async endReturned(): Promise<void> {
+    const { deps, lease } = this.#worker;
+    const range = { prefix: `${this.#store.keys.holds}${lease.id}/` };
+    const { entries } = await this.#worker.send((options) => deps.kv.list(range, options), lease.signal);
+    await Promise.all(entries.filter((hold) => !this.#isCalling(hold)).map((hold) => this.#end(hold)));
   }
 
   /** Returns the milliseconds until the next deadline. */
@@ -84,10 +93,14 @@ export class QueueHolds {
   }
 
   #hasReturned(hold: KeyValue): boolean {
+    return this.#slotsRevision >= hold.createRevision && !this.#isCalling(hold);
+  }
+
+  #isCalling(hold: KeyValue): boolean {
     const key = this.#heldKey(hold);
     const token = heldTokenOf(key);
     const isHeld = (kv: KeyValue): boolean => kv.modRevision === token && heldKeyOf(kv.key, token) === key;
-    return this.#slotsRevision >= hold.createRevision && !this.#calling.values().some(isHeld);
+    return this.#calling.values().some(isHeld);
   }
 
   /** The consumer may be too new for the local list. */
@@ -99,11 +112,12 @@ export class QueueHolds {
   async #end(hold: KeyValue): Promise<void> {
     const store = this.#store;
     const { deps, keys } = store;
+    const { signal } = this.#worker.lease;
     const key = this.#heldKey(hold);
     const { groupId = '' } = decodeHold(hold.text());
     const read = deps.txn().then(get(hold.keyBytes), get(key), get(keys.heads + groupId));
     for (;;) {
-      const [current, held = null, head = null] = (await this.#worker.commit(read)).results;
+      const [current, held = null, head = null] = (await this.#worker.commit(read, signal)).results;
       if (current?.modRevision !== hold.modRevision) break;
       const job = held && decodeJob(held);
       // A group repair advances the group too, if the stub has ended with its lease. Each advance writes the mark again.
@@ -116,7 +130,7 @@ export class QueueHolds {
         .txn()
         .if(...[hold, held, head].filter((kv) => kv !== null).map(isUnchanged))
         .then(del(hold.keyBytes), del(key), next);
-      if ((await this.#worker.commit(txn)).ok) break;
+      if ((await this.#worker.commit(txn, signal)).ok) break;
     }
     this.#ended.add(hold);
   }

@@ -3,7 +3,7 @@ import { del, Op } from '../../../../client/api/txn.ts';
 import type { Client, Job, ProcessOptions } from '../../../../client/index.ts';
 import { HOLD_MS_MAX } from '../../../../common/recipes/queue-holds.ts';
 import { queueKeys } from '../../../../common/recipes/queue.ts';
-import { errorOf, OUTAGE_MS, startWithClients } from '../../fixture.ts';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.ts';
 import { changeAlarm } from '../../fixture-internals.ts';
 
 const KEYS = queueKeys('jobs');
@@ -70,6 +70,36 @@ describe.each(ENDINGS)('the place of a running job after %s', (method, subject, 
     const { cluster, client, startedAfter, leftovers } = await startHold({ ttl: 3_000 });
     cluster.kill(client);
     expect([await startedAfter(5_000), await leftovers()]).toEqual([next, []]);
+  });
+
+  it('is free when the function returns during a stop that another job prolongs', async () => {
+    const { cluster, client, other } = await startWithClients({ members: 1 });
+    const queue = other.queue<string>('jobs');
+    for (const id of ['a0', 'b0', 'a1']) await queue.add(id, { id, group: id.charAt(0) });
+    const { promise, resolve: finish } = Promise.withResolvers<void>();
+    const stop = new AbortController();
+    const run = ({ id }: Job<string>) => (id === 'a0' ? promise : never());
+    void client.queue<string>('jobs').process(run, { concurrency: 2, signal: stop.signal });
+    await cluster.advance(100);
+    await cluster.advanceUntil<unknown>(queue[method](subject));
+    stop.abort();
+    await cluster.advance(1_000);
+    expect(await queue.stats({ group: 'a' })).toMatchObject({ active: 1 });
+    finish();
+    await cluster.advance(100);
+    expect(await queue.stats({ group: 'a' })).toMatchObject({ active: 0, ready: next.length - 1 });
+  });
+
+  it('is free after a stop that directly follows, although no consumer remains', async () => {
+    const { cluster, client } = await startWithClients({ members: 1 });
+    const queue = client.queue<string>('jobs');
+    for (const id of ['a0', 'a1']) await queue.add(id, { id, group: 'a' });
+    const stop = new AbortController();
+    const processing = queue.process(({ signal }) => aborted(signal).then(() => stop.abort()), { signal: stop.signal });
+    await cluster.advance(100);
+    await cluster.advanceUntil(Promise.all([queue[method](subject), processing]));
+    const expected = { active: 0, ready: next.length - 1 };
+    expect([await queue.stats(), await queue.stats({ group: 'a' })]).toMatchObject([expected, expected]);
   });
 
   it('is free after an outage has ended the lease of its consumer', async () => {
