@@ -29,8 +29,8 @@ interface Sampled {
 export interface ConsumerJobs {
   /** Returns the jobs whose functions have not returned, the oldest first. */
   readonly running: () => Iterable<JobAssignment>;
-  /** Whether the consumer has a job that has not started. */
-  readonly hasUnstarted: () => boolean;
+  /** Whether a job waits for this consumer in particular: in one of its slots, or as a prime suspect. */
+  readonly isAwaited: () => boolean;
 }
 
 export class HungJobs {
@@ -83,7 +83,7 @@ export class HungJobs {
   async #holdsUpOthers(job: JobAssignment, sampled: Sampled): Promise<boolean> {
     const worker = this.#worker;
     const { keys } = this.#store;
-    if (this.#jobs.hasUnstarted()) return true;
+    if (this.#jobs.isAwaited()) return true;
     const prefixes = job.group === undefined ? [keys.ready] : [keys.ready, `${keys.waiting}${groupIdOf(job.group)}/`];
     const reads = prefixes.map((prefix) => get({ prefix }, { limit: 1, keysOnly: true }));
     const [rerun, ...waiting] = (await worker.commit(worker.deps.txn().then(get(keys.ids + job.id), ...reads))).results;

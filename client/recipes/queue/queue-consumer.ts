@@ -105,12 +105,16 @@ export class QueueConsumer<Value> {
       this.#attemptDeps.holds.wake();
     });
     this.#consumers = consumers;
-    void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
+    const upkeep = new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage);
+    void worker.spawn(upkeep.run());
     void worker.spawn(this.#attemptDeps.holds.run(consumers));
     // The other consumers may rely on the upkeep of this one while it waits here.
     await limit.lowerTo(this.#settings.globalConcurrency ?? Infinity);
     void worker.spawn(limit.run(consumers));
-    const jobs = { running: () => this.#runningJobs(), hasUnstarted: () => this.#slots.arrivals.size > 0 };
+    const jobs = {
+      running: () => this.#runningJobs(),
+      isAwaited: () => this.#slots.arrivals.size > 0 || upkeep.hasWaitingSuspect,
+    };
     if (!hasLimit(this.#settings.limits)) void worker.spawn(new HungJobs(worker, this.#store, jobs).run());
     void worker.spawn(this.#rotation.run(consumers));
     void worker.spawn(this.#slots.watch(() => this.#onSlotsChanged()));

@@ -9,7 +9,7 @@ import { type FateRules, fateOfJob, type Setback } from './job-fate.ts';
 import { isUnchanged } from './queue-jobs.ts';
 import { QueueScheduler } from './queue-scheduler.ts';
 import { BACK, frontPlace, type QueueStore } from './queue-store.ts';
-import { testerOf } from './suspects.ts';
+import { DeferredSuspects, testerOf } from './suspects.ts';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.ts';
 
 /** The delayed jobs that one transaction requeues. Each takes two operations, and is sent again with its payload. */
@@ -28,6 +28,7 @@ export class QueueUpkeep {
   /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
   #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
   #isOldest = false;
+  readonly #suspects = new DeferredSuspects();
   /** The last record of each consumer that lives, or that has left since the last recovery of jobs. */
   readonly #records = new Map<string, KeyValue>();
   /** The revision of the consumer list for which the jobs of dead consumers were last requeued. */
@@ -49,6 +50,11 @@ export class QueueUpkeep {
     this.#consumers = consumers;
     const waitsUntil = worker.deps.clock.now() + Math.min(worker.lease.ttlMs, RETURN_MS_MAX);
     if (lostInOutage !== undefined) this.#outage = { ownKey: this.#consumerKey(lostInOutage), waitsUntil };
+  }
+
+  /** Whether a prime suspect waits for the oldest consumer. False in any other consumer. */
+  get hasWaitingSuspect(): boolean {
+    return this.#suspects.areWaiting(this.#worker.deps.clock.now());
   }
 
   run(): Promise<never> {
@@ -109,7 +115,7 @@ export class QueueUpkeep {
       const setback = this.#setbackOf(job, consumer, jobCounts.get(consumer) === 1);
       const fate = fateOfJob(job, isReleased ? { kind: 'interrupted' } : setback, this.#rules);
       // The consumer may be too new for the local list.
-      const isMoved = await this.#move([[active, fate.job]], place, cmp(consumer).absent());
+      const isMoved = await this.#move([{ kv: active, job: fate.job, place }], cmp(consumer).absent());
       if (isMoved) traceWork('queue.jobs', this.#store.name, 1, fate.kind === 'dead' ? 'dead' : 'recovered');
     }
     if (this.#outage === undefined) for (const key of departed) this.#records.delete(key);
@@ -120,11 +126,12 @@ export class QueueUpkeep {
   #setbackOf(job: StoredJob, consumer: string, isAlone: boolean): Setback {
     const record = this.#records.get(consumer);
     if (record === undefined) return { kind: 'lost', isAlone };
+    const { stopping, globalConcurrency } = decodeConsumer(record.text()) ?? {};
     // The process was killed before its stop had ended, or its request to hand the job back has failed.
-    if (decodeConsumer(record.text())?.stopping === true) return { kind: 'outlasted' };
-    // A prime suspect was only passing through any consumer that is younger than its tester.
+    if (stopping === true) return { kind: 'outlasted' };
+    // A prime suspect was only passing through a consumer that is younger than its tester, unless that consumer runs 0.11.0.
     const hasOlderTester = (testerOf(job, this.#consumers.keys)?.joinedAt ?? Infinity) < record.createRevision;
-    return hasOlderTester ? { kind: 'interrupted' } : { kind: 'lost', isAlone };
+    return hasOlderTester && globalConcurrency !== undefined ? { kind: 'interrupted' } : { kind: 'lost', isAlone };
   }
 
   async #watchDelayed(): Promise<void> {
@@ -154,23 +161,23 @@ export class QueueUpkeep {
     let bytes = 0;
     const isDue = (kv: KeyValue): boolean => store.dueAt(kv.key) <= store.now();
     const due = entries.filter((kv, at) => isDue(kv) && ((bytes += kv.value.length) <= DUE_BYTES_MAX || at === 0));
-    if (due.length > 0)
-      await this.#move(
-        due.map((kv) => [kv, decodeJob(kv)]),
-        BACK,
-      );
+    const now = this.#worker.deps.clock.now();
+    const moves = due.map((kv) => {
+      const job = decodeJob(kv);
+      return { kv, job, place: this.#suspects.onDue(job, now) ? frontPlace(kv.modRevision) : BACK };
+    });
+    if (moves.length > 0) await this.#move(moves);
     // The next read starts at a key that is either not due yet, or moved by now.
     if (entries[0] !== undefined) this.#foundDelayed(entries[0].key);
   }
 
-  /** Moves the jobs from their keys to `place`, unless one of the keys has changed. */
+  /** Moves each job from its key to its `place`, unless one of the keys has changed. */
   async #move(
-    jobs: readonly (readonly [KeyValue, StoredJob])[],
-    place: string,
+    jobs: readonly { readonly kv: KeyValue; readonly job: StoredJob; readonly place: string }[],
     ...conditions: Condition[]
   ): Promise<boolean> {
-    const areUnchanged = jobs.map(([kv]) => isUnchanged(kv));
-    const ops = jobs.flatMap(([kv, job]) => [
+    const areUnchanged = jobs.map(({ kv }) => isUnchanged(kv));
+    const ops = jobs.flatMap(({ kv, job, place }) => [
       del(kv.keyBytes),
       this.#store.move(job, place, this.#rules.skipDeadLetters),
     ]);

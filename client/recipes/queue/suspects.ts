@@ -18,6 +18,9 @@ const SEPARATION_MS_PER_LOSS = 30_000;
 /** The bound for a job whose next loss makes it a dead letter. A series of poison jobs can bring a long job that far. */
 const LAST_SEPARATION_MS = 3_600_000;
 const PRIME_SUSPECT_LOSSES = 5;
+/** The deferred prime suspects that may pass the backlog in one period. More would starve it while their tester hangs. */
+const PASSING_SUSPECTS_MAX = 8;
+const PASSING_PERIOD_MS = 15_000;
 
 /** The consumer that may run a prime suspect. `joinedAt` is the revision at which it stored its record. */
 export interface Tester {
@@ -42,6 +45,30 @@ export function testerOf(job: StoredJob, consumers: ReadonlyMap<string, KeyValue
     if (record?.stopping === false && !excluded.includes(id)) return { id, joinedAt: kv.createRevision };
   }
   return undefined;
+}
+
+/**
+ * Follows the prime suspects that return from a deferral. A busy tester has no free slot, so it gets a suspect only by
+ * chance, and each try must not take as long as the whole backlog.
+ */
+export class DeferredSuspects {
+  #periodEndsAt = -Infinity;
+  #count = 0;
+
+  /** Records a delayed job that is due. Returns whether it goes to the front of the queue. */
+  onDue(job: StoredJob, now: number): boolean {
+    if (!isPrimeSuspect(job) || job.deferrals === undefined) return false;
+    if (now >= this.#periodEndsAt) {
+      this.#periodEndsAt = now + PASSING_PERIOD_MS;
+      this.#count = 0;
+    }
+    return (this.#count += 1) <= PASSING_SUSPECTS_MAX;
+  }
+
+  /** Whether a prime suspect has recently waited for its tester. */
+  areWaiting(now: number): boolean {
+    return now < this.#periodEndsAt + 2 * PASSING_PERIOD_MS;
+  }
 }
 
 /** Returns the longest time for which a suspect keeps the other slots of its consumer closed. */

@@ -167,6 +167,48 @@ describe('a job that crashes its process', () => {
     expect(started).toEqual(['a', 'c']);
   });
 
+  it('reaches its tester without waiting behind the backlog each time', async () => {
+    const { cluster, queue, put } = await start();
+    await cluster.advanceUntil(Promise.all(Array.from({ length: 200 }, () => queue.add(1))));
+    let hasStarted = false;
+    for (const name of ['tester', 'b', 'c', 'd']) {
+      const client = await cluster.connect(name);
+      void queueOf(client).process(({ id }) =>
+        id === 'a' ? (hasStarted = true) : cluster.processOf(client).sleep(10_000),
+      );
+      await cluster.advance(2_000);
+    }
+    await put('a', { losses: 5, deferrals: 1 }, 'delayed/0/1');
+    await cluster.advance(2 * MINUTE);
+    expect(hasStarted).toBe(true);
+  });
+
+  it('does not starve the backlog while many prime suspects wait for a hung tester', async () => {
+    const { cluster, producer, queue, put } = await start();
+    await cluster.advanceUntil(Promise.all(Array.from({ length: 100 }, () => queue.add(1))));
+    void queueOf(producer).process(never);
+    await cluster.advance(100);
+    for (let at = 0; at < 40; at += 1) await put(`a${at}`, { losses: 5, deferrals: 1 }, `delayed/0/${at}`);
+    const client = await cluster.connect('healthy');
+    let started = 0;
+    void queueOf(client).process(() => (started += 1) && cluster.processOf(client).sleep(1_000));
+    await cluster.advance(MINUTE);
+    expect(started).toBeGreaterThan(50);
+  });
+
+  it('gains a loss on a consumer of 0.11.0, which runs a prime suspect itself', async () => {
+    const { cluster, producer, queue, put, stored } = await start();
+    await queue.add(1);
+    void queueOf(producer).process(never);
+    await cluster.advance(100);
+    await producer.kv.put(`${KEYS.consumers}old`, '{"groups":true,"concurrency":1,"stopping":false}');
+    await put('a', { losses: 5 }, 'active/old/0000');
+    await cluster.advance(100);
+    await producer.kv.delete(`${KEYS.consumers}old`);
+    await cluster.advance(100);
+    expect(await stored('ready')).toMatchObject([{ id: 'a', losses: 6 }]);
+  });
+
   it('becomes a dead letter after ten crashes among several consumers', async () => {
     const { cluster, queue, deadIds } = await start();
     const crashed: Client[] = [];

@@ -1,6 +1,13 @@
 /** A consumer warns of a job that hangs while others wait, and `doctor` names the job. */
 import { describe, expect, it } from 'vitest';
-import { connect, type Job, type ProcessOptions, type Queue, reportProgress } from '../../../../client/index.ts';
+import {
+  type Client,
+  connect,
+  type Job,
+  type ProcessOptions,
+  type Queue,
+  reportProgress,
+} from '../../../../client/index.ts';
 import type { Clock } from '../../../../client/lib/clock.ts';
 import { hang, inBackground, startTimedMember } from '../../../console/timed-member.ts';
 import { requirePeer } from '../../../harness/etcd.ts';
@@ -10,13 +17,18 @@ const EACH_MINUTE = { every: MINUTE };
 const IN_HALF_A_YEAR = { rule: `0 0 1 ${((new Date().getMonth() + 6) % 12) + 1} *`, timezone: 'UTC' };
 
 /** Each case fills a queue of its name. A job with the value `hangs` never ends, and any other ends at once. */
-type Case = readonly [add: (queue: Queue<string>) => Promise<unknown>, options?: ProcessOptions];
+type Case = readonly [add: (queue: Queue<string>, app: Client) => Promise<unknown>, options?: ProcessOptions];
 
 const twoJobs: Case[0] = (queue) => Promise.all([queue.add('hangs', { id: 'ü 100%' }), queue.add('waits')]);
 const inGroups = (second: string) => (queue: Queue<string>) =>
   Promise.all([queue.add('hangs', { group: 'a/b' }), queue.add('waits', { group: second })]);
 const triggered = (id: string, timing: Parameters<Queue<string>['schedule']>[1]) => (queue: Queue<string>) =>
   queue.schedule(id, timing, 'hangs').then(() => queue.trigger(id));
+/** A consumer never runs two such jobs together. */
+async function putPrimeSuspects({ kv }: Client): Promise<void> {
+  for (const [place, id] of Object.entries({ 'ready/0': 'hangs', 'ready/1': 'waits' }))
+    await kv.put(`queue/prime-suspect/${place}`, `${JSON.stringify({ id, failures: 0, losses: 5 })}\n"${id}"`);
+}
 
 const REPORTED: Readonly<Record<string, Case>> = {
   'full-consumer': [twoJobs],
@@ -27,6 +39,7 @@ const REPORTED: Readonly<Record<string, Case>> = {
   'schedule-with-digest': [triggered('tenant-1:report', EACH_MINUTE)],
   'late-progress': [twoJobs],
   acknowledged: [twoJobs],
+  'prime-suspect': [(_, app) => putPrimeSuspects(app), { concurrency: 2 }],
 };
 const UNREPORTED: Readonly<Record<string, Case>> = {
   alone: [(queue) => queue.add('hangs')],
@@ -57,7 +70,7 @@ describe.runIf(requirePeer('quorate'))('a hung job', () => {
     const hung = new Map<string, Job<string>>();
     for (const [name, [add, options]] of Object.entries({ ...REPORTED, ...UNREPORTED })) {
       const queue = app.queue<string>(name);
-      await add(queue);
+      await add(queue, app);
       const run = async (job: Job<string>): Promise<void> => {
         if (job.value !== 'hangs') return;
         hung.set(name, job);
