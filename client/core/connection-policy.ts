@@ -300,7 +300,7 @@ export class ConnectionPolicy {
     const open = addresses.filter(
       (address) => !all.some((one) => one.address === address && one.health === 'resolving'),
     );
-    return this.#ordered(open, all, search.startedAt).map((address): Dial => {
+    const dials = this.#ordered(open, all, search.startedAt).map((address): Dial => {
       const { triedAt, pauseMs, isRefusing } = this.#stateOf(address);
       const isEndpoint = configured.includes(address);
       const isVacant = !all.some((one) => one.address === address && isDialing(one));
@@ -322,6 +322,19 @@ export class ConnectionPolicy {
         return dial('address-refused', Math.min(waitingSince + this.#stepMs(search), paidAt));
       return dial(reason, paidAt, cost);
     });
+    return this.#withTurns(dials, search.startedAt);
+  }
+
+  /**
+   * Each quick retry of a refusing address restarts the longer delay of the other addresses. An endpoint that the search has
+   * not dialed therefore takes the turn of a repeated retry.
+   */
+  #withTurns(dials: readonly Dial[], startedAt: number): Dial[] {
+    const wasDialed = ({ address }: Dial): boolean => this.#stateOf(address).dialedAt >= startedAt;
+    const retries = dials.filter((dial) => dial.reason === 'address-refused' && wasDialed(dial));
+    const turnAt = retries.reduce((earliest, { at }) => Math.min(earliest, at), Infinity);
+    const isSkipped = (dial: Dial): boolean => !wasDialed(dial) && this.#members.configured.includes(dial.address);
+    return dials.map((dial) => (isSkipped(dial) ? { ...dial, at: Math.min(dial.at, turnAt) } : dial));
   }
 
   /** Addresses take turns, but an endpoint follows each advertised address, because those may be stale or unreachable. */

@@ -37,3 +37,20 @@ it('a search first dials the member that still serves a stream on a retired conn
   const search = { attempts, startedAt: 10_000, waitingSince: 10_000 };
   expect(policy.next<ConnectionFacts>(search, [...leaderless, draining], 10_000)).toMatchObject({ address: 'm4' });
 });
+
+it('the retries of a refusing address do not postpone the first dial of another address forever', () => {
+  const members = { configured: ['m1', 'm2'], advertised: [], current: 'm1' } as unknown as MemberRotation;
+  const policy = new ConnectionPolicy(members, { below: () => 0 }, false);
+  const silent = { address: 'm1', health: 'idle', hasLinks: true, dialedAt: 0 } as const;
+  const attempts = [{ connection: silent, state: 'opening' as const }];
+  policy.dialed({ address: 'm1', cost: 9, reason: 'still-searching' }, 0);
+  const dialed = [];
+  for (let now = 1; now < 10_000;) {
+    policy.lost({ ...silent, hasServed: false, phase: 'established' }, now);
+    const step = policy.next({ attempts, startedAt: 1, waitingSince: now }, [silent], now);
+    if (step === undefined || !('address' in step)) break;
+    policy.dialed(step, (now = step.at));
+    dialed.push(step.address);
+  }
+  expect(dialed.slice(0, 2)).toEqual(['m1', 'm2']);
+});
