@@ -10,6 +10,7 @@ import { isGroupId } from './queue-groups.ts';
 import type { StoredJob } from './queue.ts';
 
 export const HOLD_MS_MAX = 30_000;
+export const STUB_ERROR = 'the job was canceled';
 const HELD_KEY = /\/\d+\.(\d+)\.held$/;
 
 export interface HoldRecord {
@@ -30,14 +31,18 @@ export function heldTokenOf(key: string): number | undefined {
   return token === undefined ? undefined : Number(token);
 }
 
+export function stubIdOf(token: number): string {
+  return `canceled-${token}`;
+}
+
 /** Returns the stub of a canceled job. It has its own ID and an error, so that no client finds or runs the job again. */
 export function stubOf({ groupId }: StoredJob, token: number): StoredJob {
   return {
-    id: `canceled-${token}`,
+    id: stubIdOf(token),
     groupId,
     failures: 0,
     losses: 0,
-    error: 'the job was canceled',
+    error: STUB_ERROR,
     payload: Buffer.alloc(0),
   };
 }

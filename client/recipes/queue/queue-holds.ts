@@ -2,7 +2,14 @@
  * Ends the holds of common/recipes/queue-holds.ts. A consumer ends its own holds when their functions have returned. It
  * can be blocked or dead, so all consumers follow the holds, and the oldest of the others ends a hold at its deadline.
  */
-import { decodeHold, heldKeyOf, heldTokenOf, HOLD_MS_MAX } from '../../../common/recipes/queue-holds.ts';
+import {
+  decodeHold,
+  heldKeyOf,
+  heldTokenOf,
+  HOLD_MS_MAX,
+  STUB_ERROR,
+  stubIdOf,
+} from '../../../common/recipes/queue-holds.ts';
 import { decodeConsumer, decodeJob } from '../../../common/recipes/queue.ts';
 import { cmp, del, get, type Op } from '../../api/txn.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
@@ -115,21 +122,26 @@ export class QueueHolds {
     const { signal } = this.#worker.lease;
     const key = this.#heldKey(hold);
     const { groupId = '' } = decodeHold(hold.text());
-    const read = deps.txn().then(get(hold.keyBytes), get(key), get(keys.heads + groupId));
+    const token = heldTokenOf(key) ?? 0;
+    // A client of 0.11.0 that releases the stub makes it a dead letter.
+    const deadStubs = get({ prefix: `${keys.dead}${stubIdOf(token)}/` }, { limit: 1 });
+    const read = deps.txn().then(get(hold.keyBytes), get(key), get(keys.heads + groupId), deadStubs);
     for (;;) {
-      const [current, held = null, head = null] = (await this.#worker.commit(read, signal)).results;
+      const [current, held = null, head = null, dead] = (await this.#worker.commit(read, signal)).results;
       if (current?.modRevision !== hold.modRevision) break;
       const job = held && decodeJob(held);
+      const deadStub = dead?.entries.find((kv) => decodeJob(kv).error === STUB_ERROR) ?? null;
       // A group repair advances the group too, if the stub has ended with its lease. Each advance writes the mark again.
-      const advances = head !== null && head.modRevision < hold.modRevision;
+      const advances =
+        head !== null && (head.modRevision < hold.modRevision || keys.prefix + head.text() === deadStub?.key);
       const next: Op<unknown> =
         job === null || job.error !== undefined
           ? store.dispatch({ advance: advances ? groupId : '' })
-          : store.move(job, frontPlace(heldTokenOf(key) ?? 0));
+          : store.move(job, frontPlace(token));
       const txn = deps
         .txn()
-        .if(...[hold, held, head].filter((kv) => kv !== null).map(isUnchanged))
-        .then(del(hold.keyBytes), del(key), next);
+        .if(...[hold, held, head, deadStub].filter((kv) => kv !== null).map(isUnchanged))
+        .then(del(hold.keyBytes), del(deadStub?.key ?? key), next);
       if ((await this.#worker.commit(txn, signal)).ok) break;
     }
     this.#ended.add(hold);

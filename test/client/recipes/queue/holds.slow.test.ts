@@ -180,6 +180,19 @@ it('a hold whose group a repair has advanced does not advance it again', async (
   expect(entries.flatMap(({ key }) => /\/(holds|ready|waiting)\//.exec(key)?.[1] ?? [])).toEqual(['ready', 'waiting']);
 });
 
+it('the stub of a canceled job blocks no group after `release` of 0.11.0 has made it a dead letter', async () => {
+  const { cluster, other, queue, first, finish, startedAfter, leftovers } = await start();
+  await cluster.advanceUntil(queue.cancel('a0'));
+  for (const { key, value } of (await other.kv.list({ prefix: KEYS.active })).entries) {
+    const fields = { value: Buffer.from(value), place: `dead/canceled-${first.token}/`, id: '', maxDepth: 0 };
+    const move = new Op({ kind: 'enqueue', key: KEYS.prefix, fields });
+    await other.txn().then(del(key), move).commit();
+  }
+  expect([await startedAfter(1_000), (await queue.stats()).dead]).toEqual([[], 1]);
+  finish();
+  expect([await startedAfter(100), await leftovers()]).toEqual([['a1'], []]);
+});
+
 it('consumers delete a hold that another program has written', async () => {
   const { other, finish, startedAfter, leftovers } = await start();
   await other.kv.put(`${KEYS.holds}x`, 'no record');
