@@ -29,7 +29,7 @@ const TOOL_TESTS = [
   'test/verification/{bench,drills}/**/*',
   // The tests of these two models run the real state machine.
   'test/verification/checkers/!(lease-spec|session-spec)',
-  'test/verification/programs/checks',
+  'test/verification/programs/{checks,recovery/checks}',
   'test/verification/sim/exhaustive/{frontier,search}',
   'test/verification/sim/runner/*',
   'test/verification/sim/workload/faulty-watches',

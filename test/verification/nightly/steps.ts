@@ -36,7 +36,7 @@ export function simulatorStep(seed: number, minutes: number): Step {
   };
 }
 
-export function programsStep(seed: number, minutes: number, family?: 'findings' | 'shared-locks'): Step {
+export function programsStep(seed: number, minutes: number, family?: 'findings' | 'shared-locks' | 'recovery'): Step {
   const flags = family === undefined ? [] : [`--${family}`];
   return {
     name: `generated programs from the seed ${seed}`,

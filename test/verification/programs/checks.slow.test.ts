@@ -5,6 +5,7 @@ import { type Client, QuorateError, workSet } from '../../../client/index.ts';
 import { forgetUse } from '../../../client/lib/signal-use.ts';
 import { testCluster, type TestProcess } from '../../../testing/index.ts';
 import { compare } from './baseline.ts';
+import { type Bug, patch, productWith } from './bugs.ts';
 import { drawPlan } from './draw.ts';
 import { ABORT, BLOCK, CLOSE, correct, planOf, STALLS } from './fixture.ts';
 import { CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan } from './plan.ts';
@@ -12,29 +13,8 @@ import type { Product } from './product.ts';
 import { type Result, runPlan } from './run.ts';
 import { shrink } from './shrink.ts';
 
-type Bug = (client: Client, process: TestProcess) => unknown;
 type Callback = (argument: unknown) => Promise<unknown>;
 type Run = (callback: Callback, options: Options) => Promise<unknown>;
-
-function productWith(bug: Bug): Product {
-  return {
-    ...correct,
-    async testCluster(options) {
-      const cluster = await testCluster(options);
-      const spawn = cluster.spawn.bind(cluster);
-      cluster.spawn = (name, main) =>
-        spawn(name, (client, process) => {
-          bug(client, process);
-          return main(client, process);
-        });
-      return cluster;
-    },
-  };
-}
-
-function patch<Method>(target: object, name: string, wrap: (original: Method) => Method): object {
-  return Object.assign(target, { [name]: wrap(Reflect.get(target, name).bind(target)) });
-}
 
 /** Returns a bug that wraps `mutex.run`, `queue.process`, `cron` and `once`. */
 function inRecipes(wrap: (run: Run, process: TestProcess) => Run): Bug {

@@ -200,6 +200,10 @@ function drawFault(random: Random, kinds: readonly FaultKind[], at: number, ms: 
   return { kind, at, ...timeout, target: random.below(12) };
 }
 
-function sometimes<const Value>(random: Random, probability: number, values: readonly Value[]): Value | undefined {
+export function sometimes<const Value>(
+  random: Random,
+  probability: number,
+  values: readonly Value[],
+): Value | undefined {
   return chance(random, probability) ? pick(random, values) : undefined;
 }

@@ -7,6 +7,7 @@ import {
   put,
   releaseLock,
   reportProgress,
+  RetryAfterError,
   whenHeld,
   workSet,
 } from '../../../client/index.ts';
@@ -23,6 +24,7 @@ export const correct: Product = {
   fenced,
   isLockLost,
   isQuorateError,
+  RetryAfterError,
   put,
   reportProgress,
   whenHeld,

@@ -12,13 +12,19 @@ import { shrink as shrinkFindingsPlan } from './findings/shrink.ts';
 import { withPlainQueues } from './groups.ts';
 import type { Plan } from './plan.ts';
 import { hasGroupsAndSchedules, loadProduct } from './product.ts';
+import {
+  drawPlan as drawRecoveryPlan,
+  type Plan as RecoveryPlan,
+  smallerPlans as smallerRecoveryPlans,
+} from './recovery/plan.ts';
+import { runPlan as runRecoveryPlan } from './recovery/run.ts';
 import { type Result, runPlan } from './run.ts';
 import { drawPlan as drawSharedPlan, type Plan as SharedPlan, smallerPlans } from './shared-locks/plan.ts';
 import { runPlan as runSharedPlan } from './shared-locks/run.ts';
 import { reduce, type Runner, shrink } from './shrink.ts';
 import type { Finding } from './world.ts';
 
-type AnyPlan = Plan | FindingsPlan | SharedPlan;
+type AnyPlan = Plan | FindingsPlan | SharedPlan | RecoveryPlan;
 
 /** A kind of program, with its own plans and checks. */
 interface Family<Shape> {
@@ -37,6 +43,7 @@ const { values: flags } = parseArgs({
     baseline: { type: 'string' },
     findings: { type: 'boolean' },
     'shared-locks': { type: 'boolean' },
+    recovery: { type: 'boolean' },
     shrink: { type: 'boolean' },
     timeline: { type: 'boolean' },
   },
@@ -53,6 +60,7 @@ setMaxListeners(0);
 const checkout = flags.checkout ?? '.';
 if (flags.findings) await search(await findingsFamily());
 else if (flags['shared-locks']) await search(await sharedLocksFamily());
+else if (flags.recovery) await search(await recoveryFamily());
 else await search(await contractFamily());
 
 async function contractFamily(): Promise<Family<Plan>> {
@@ -79,6 +87,16 @@ async function sharedLocksFamily(): Promise<Family<SharedPlan>> {
     draw: drawSharedPlan,
     run: (plan) => runSharedPlan(product, plan),
     shrink: (plan, finding, run) => reduce(plan, finding, run, smallerPlans),
+  };
+}
+
+async function recoveryFamily(): Promise<Family<RecoveryPlan>> {
+  if (flags.baseline !== undefined) throw new Error('--recovery has no --baseline: use --checkout');
+  const product = await loadProduct(checkout);
+  return {
+    draw: drawRecoveryPlan,
+    run: (plan) => runRecoveryPlan(product, plan),
+    shrink: (plan, finding, run) => reduce(plan, finding, run, smallerRecoveryPlans),
   };
 }
 

@@ -9,6 +9,7 @@ import type {
   isQuorateError,
   put,
   releaseLock,
+  RetryAfterError,
   whenHeld,
   workSet,
 } from '../../../client/index.ts';
@@ -23,6 +24,7 @@ export interface Product {
   readonly fenced: typeof fenced;
   readonly isLockLost: typeof isLockLost;
   readonly isQuorateError: typeof isQuorateError;
+  readonly RetryAfterError: typeof RetryAfterError;
   readonly put: typeof put;
   reportProgress(handle: object): void;
   readonly whenHeld: typeof whenHeld;

@@ -10,6 +10,7 @@ import { isEdit } from './plan.ts';
 /** A seed takes about a second. */
 const SEEDS = isGate ? 12 : 80;
 const FINDINGS_SEEDS = isGate ? 4 : 40;
+const RECOVERY_SEEDS = isGate ? 4 : 40;
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
 function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {
@@ -61,6 +62,14 @@ it('the workflows of the fixed seeds never hold their shared expiring lock toget
   expect(await programs('--shared-locks', '--seeds', String(SEEDS))).toEqual({
     code: 0,
     output: expect.stringContaining(`${SEEDS} seeds, 0 failed`),
+  });
+});
+
+// The seeds 9 to 11 together have a long deploy, a canary with a rule and a limit, and a dependency that is down.
+it('all work of the fixed seeds resumes without an operator', async () => {
+  expect(await programs('--recovery', '--first', '9', '--seeds', String(RECOVERY_SEEDS))).toEqual({
+    code: 0,
+    output: expect.stringContaining(`${RECOVERY_SEEDS} seeds, 0 failed`),
   });
 });
 
