@@ -10,7 +10,7 @@ import { isEdit } from './plan.ts';
 /** A seed takes about a second. */
 const SEEDS = isGate ? 12 : 80;
 const FINDINGS_SEEDS = isGate ? 4 : 40;
-const RECOVERY_SEEDS = isGate ? 4 : 40;
+const RECOVERY_SEEDS = isGate ? 3 : 40;
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
 function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {

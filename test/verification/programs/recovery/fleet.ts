@@ -63,13 +63,18 @@ export class Fleet {
   }
 
   start(name: string, canary?: Canary): void {
-    const { options } = this.plan;
-    const globalConcurrency = (canary ?? options).globalConcurrency;
+    const { concurrency, attempts } = this.plan.options;
+    const { globalConcurrency } = canary ?? this.plan.options;
+    const options = {
+      ...(concurrency !== undefined && { concurrency }),
+      ...(attempts !== undefined && { attempts }),
+      ...(globalConcurrency !== undefined && { globalConcurrency }),
+    };
     this.cluster.spawn(name, (client, process) => {
       this.#connected.set(name, { client, process });
       const spec = { rule: canary?.rule ?? FLEET_RULE, timezone: 'UTC' };
       return Promise.all([
-        queueOf(client).process((job) => this.#run(job, process), { ...options, globalConcurrency }),
+        queueOf(client).process((job) => this.#run(job, process), options),
         client.cron('tick', spec, ({ scheduledAt }) => void this.cronRuns.push(scheduledAt)),
       ]).catch((error: unknown) => {
         if (this.#connected.has(name)) this.report('service-ends', `${String(error)} in ${name}`);

@@ -38,10 +38,12 @@ async function play(fleet: Fleet, operator: Client): Promise<void> {
   const queue = queueOf(operator);
   const add: Add = (id, task, group) => {
     fleet.jobs.set(id, { id, task, group, addedAt: cluster.now, errors: [] });
-    queue.add(task, { ...WRITE, id, group }).catch((error: unknown) => fleet.report('exception', String(error)));
+    queue
+      .add(task, { ...WRITE, id, ...inGroup(group) })
+      .catch((error: unknown) => fleet.report('exception', String(error)));
   };
   for (const [index, { every, group }] of plan.schedules.entries())
-    await cluster.advanceUntil(queue.schedule(`s${index}`, { every }, SHORT, { group }));
+    await cluster.advanceUntil(queue.schedule(`s${index}`, { every }, SHORT, inGroup(group)));
   for (let slot = 0; slot < plan.processes; slot += 1) fleet.start(`p${slot}`);
   await playIncidents(fleet, add);
   const calmAt = cluster.now;
@@ -54,6 +56,10 @@ async function play(fleet: Fleet, operator: Client): Promise<void> {
   } while (stuck.size > 0 && cluster.now < deadline);
   for (const [check, detail] of stuck) fleet.report(check, detail);
   await checkPlaces(fleet, add);
+}
+
+function inGroup(group: string | undefined): { readonly group?: string } {
+  return group === undefined ? {} : { group };
 }
 
 function recoveryMs(plan: Plan): number {
