@@ -25,7 +25,7 @@ import type { KeyValue } from '../../wire/key-value.ts';
 import type { Guard } from '../../wire/txn-wire.ts';
 import { awaitEvent, type EventDeps } from './await-event.ts';
 import type { BackgroundReleases } from './background-releases.ts';
-import { releaseAbandoned, release } from './release.ts';
+import { release, releaseAbandoned, resumeRelease } from './release.ts';
 import type { GrantTracer } from './grant-trace.ts';
 import { entryOf, type GrantValues } from './grant-values.ts';
 import type { LeaseUse } from '../runtime/lease-pool.ts';
@@ -530,25 +530,11 @@ export class Grant implements AsyncDisposable {
     if (this.#releasing === undefined && this.#txn === undefined) return (this.#releasing = this.#release(to, options));
     // The result of a pending transaction decides whether a release is needed.
     this.#releasing ??= this.#txn?.promise.then(() => this.#release(to, {}));
-    const releasing = (this.#releasing as Promise<boolean>).catch((error: unknown) => this.#resumeRelease(error));
+    const releasing = resumeRelease(this.#args, this.#releasing as Promise<boolean>, () => this.#abandoned);
     if (!this.#isPending && !this.#isHeld && this.#abandoned === undefined) return releasing;
     return withTimeout(this.#args.deps.clock, options, releasing).catch((error: unknown) => {
       throw asUnknown(error);
     });
-  }
-
-  /** Continues the wait for a release that an earlier call has given up with `error`, as after its own timeout. */
-  async #resumeRelease(error: unknown): Promise<boolean> {
-    if (isQuorateError(error, 'GRANT_NOT_FOUND')) throw error;
-    if (this.#abandoned === undefined || (await this.#abandoned)) return true;
-    const { deps, attempt, use } = this.#args;
-    try {
-      await release(deps, attempt, use);
-      return true;
-    } catch (cause) {
-      if (isQuorateError(cause, 'LEASE_LOST')) return false;
-      throw cause;
-    }
   }
 
   async #release(to: string, options: CallOptions): Promise<boolean> {

@@ -2,7 +2,7 @@
 import type { Lease } from '../../api/lease.ts';
 import type { Caller, CallOptions } from '../../calls/caller.ts';
 import { wrongType } from '../../core/argument-types.ts';
-import { QuorateError } from '../../core/quorate-error.ts';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.ts';
 import { grantRelease, type ReleaseFlags } from '../../wire/grant-wire.ts';
 import { cleanUp } from '../runtime/cleanup.ts';
 import type { LeaseUse } from '../runtime/lease-pool.ts';
@@ -73,4 +73,28 @@ export function releaseAbandoned(
   flags?: ReleaseFlags,
 ): Promise<boolean> {
   return cleanUp(deps, use, () => release(deps, attempt, use, {}, '', flags));
+}
+
+/**
+ * Waits for the release of an earlier call, even if that call gives up, as after its own timeout. `abandoned` then returns the
+ * result of `releaseAbandoned`, or undefined if the request is gone already. Resolves with false if the lease ends first.
+ */
+export async function resumeRelease(
+  { deps, attempt, use }: { readonly deps: ReleaseDeps; readonly attempt: string; readonly use: LeaseUse },
+  earlier: Promise<boolean>,
+  abandoned: () => Promise<boolean> | undefined,
+): Promise<boolean> {
+  try {
+    return await earlier;
+  } catch (error) {
+    // A refused handover leaves the lock held.
+    if (isQuorateError(error, 'GRANT_NOT_FOUND')) throw error;
+  }
+  try {
+    if ((await abandoned()) === false) await release(deps, attempt, use);
+    return true;
+  } catch (error) {
+    if (isQuorateError(error, 'LEASE_LOST')) return false;
+    throw error;
+  }
 }

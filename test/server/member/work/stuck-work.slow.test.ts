@@ -218,7 +218,9 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
       const finished = Promise.withResolvers<void>();
       const schedule = await app.cron('sync', options, () => finished.promise);
       await clock.advance(2_000);
-      await Promise.all([schedule.close(), finished.resolve()]);
+      const closing = schedule.close();
+      finished.resolve();
+      await closing;
       await clock.advance(downMs);
     }
     expect(await findings()).toEqual([]);
