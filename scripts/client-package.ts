@@ -5,6 +5,7 @@
  */
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
+import { parseAst } from 'rollup/parseAst';
 import { clientEntryPoints, exportsOf, typesVersionsOf } from './entry-points.ts';
 import { reachedFiles } from './reached-files.ts';
 
@@ -14,7 +15,6 @@ const INCLUDED =
   /^(?:cjs\/)?(?:package\.json|fence\.sql|(?:client|common|proto\/etcd|proto\/quorate\/v1)\/.*(?<!descriptors)\.(?:js|d\.ts))$/;
 /** The client's own code. The package has such a file only if an entry point reaches it. */
 const OWN_CODE = /^(?:cjs\/)?(?:client|common)\//;
-const GENERATED_CODE = /^(?:cjs\/)?proto\/.*\.js$/;
 /** The modules of `@bufbuild/protobuf` that the generated code needs. Each starts with its license. */
 const RUNTIME = ['proto-int64', 'wire/binary-encoding', 'wire/text-encoding', 'wire/varint'];
 /** The `.proto` files for clients in other languages, at the same paths as in the package `quorate`. */
@@ -44,12 +44,23 @@ export async function assembleClientPackage(): Promise<void> {
 async function addFile(file: string): Promise<void> {
   const wire = specifier(file, `${file.startsWith('cjs/') ? 'cjs/' : ''}protobuf/wire/binary-encoding.js`);
   const code = (await readFile(join(root, 'dist', file), 'utf8')).replaceAll('@bufbuild/protobuf/wire', wire);
-  await write(file, GENERATED_CODE.test(file) ? indentWithTabs(code) : code);
+  await write(file, /\.[jt]s$/.test(file) ? indentWithTabs(file, code) : code);
 }
 
-/** A third of the generated code is indentation. It has no template literals, whose text this function would change. */
-function indentWithTabs(code: string): string {
-  return code.replaceAll(/^(?: {4})+/gm, (spaces) => '\t'.repeat(spaces.length / 4));
+/** A sixth of the code is indentation. The lines inside a template literal, such as SQL, keep their text. */
+function indentWithTabs(file: string, code: string): string {
+  const texts = file.endsWith('.js') ? [...templateTextsIn(parseAst(code))] : [];
+  return code.replaceAll(/^(?: {4})+/gm, (spaces: string, at: number) =>
+    texts.some(({ start, end }) => start <= at && at < end) ? spaces : '\t'.repeat(spaces.length / 4),
+  );
+}
+
+/** Yields the positions of the texts of template literals that span several lines. */
+function* templateTextsIn(node: unknown): Generator<{ readonly start: number; readonly end: number }> {
+  if (typeof node !== 'object' || node === null) return;
+  const { type, start, end, value } = node as { type?: string; start: number; end: number; value: { raw: string } };
+  if (type === 'TemplateElement' && value.raw.includes('\n')) yield { start, end };
+  for (const child of Object.values(node)) yield* templateTextsIn(child);
 }
 
 /** Returns the specifier with which `importer` imports `module`. Both paths are relative to the package's dist/. */
