@@ -39,7 +39,8 @@ describe.each(['a trace', 'no trace', 'OpenTelemetry'])('client.close in a real 
     const isCutOff = isAwaited && ending === 'exit';
     // Without a trace, the callback loses its work at the timeout.
     const isGivenBack = isAwaited && trace === 'no trace';
-    const isUnfinished = isCutOff || isGivenBack;
+    // The callback listens to its `stopSignal`, so a stop that it has not begun interrupts it.
+    const isUnfinished = isCutOff || isGivenBack || place === 'an outer handler';
     // Such a callback may still return, and the client must then record its result.
     const staysOpen = isAwaited && !isGivenBack && KEEP_OPEN.includes(kind);
     const closed = `closed with ${staysOpen ? 'leases' : 'no lease'}\n`;

@@ -52,7 +52,7 @@ const PLACES: Record<string, () => unknown> = {
 if (place === 'an outer handler') listen();
 await client.kv.put('presence', '', { lease: await client.lease.grant(options) });
 await KINDS[kind]?.(async ({ stopSignal }) => {
-  // A task that reads `aborted` would count as interrupted.
+  // A task that reads `aborted` would count as interrupted, even if it has begun the stop.
   const stopped = once(stopSignal, 'abort');
   await PLACES[place]?.();
   await stopped;
