@@ -33,11 +33,13 @@ import {
   type AddResult,
   type Condition,
   type Guard,
-  readGuardedTxn,
+  readNestedTxn,
+  readPremisedTxn,
   readTxn,
   type DecodedTxn,
   type TxnOp,
   writeGuardedTxn,
+  writePremisedTxn,
   writeTxnRequest,
 } from '../wire/txn-wire.ts';
 
@@ -111,24 +113,29 @@ export class Requests {
 
   /**
    * Builds a transaction that runs only if the locks in `guards` are still held; otherwise its result is undefined. It
-   * is sent as a nested transaction, which goes through the Raft log even if it only reads.
+   * is sent as a nested transaction, which goes through the Raft log even if it only reads. With `premises`, there is a
+   * third level between the two, so that the response distinguishes a lost lock from a false premise.
    */
   guardedTxn(
     guards: readonly Guard[],
     conditions: readonly Condition[],
     success: readonly TxnOp[],
     failure: readonly TxnOp[],
+    premises?: readonly Condition[],
   ): Request<DecodedTxn | undefined> {
     checkTxn(conditions, success, failure);
-    const body = this.#written((writer) =>
-      writeGuardedTxn(writer, this.namespace, guards, () =>
-        writeTxnRequest(writer, this.namespace, conditions, success, failure),
-      ),
-    );
-    const decode: Request<DecodedTxn | undefined>['decode'] = (reader) => readGuardedTxn(reader, success, failure);
+    const { namespace } = this;
+    const body = this.#written((writer) => {
+      const write = (): void => writeTxnRequest(writer, namespace, conditions, success, failure);
+      const writePremised = premises && ((): void => writePremisedTxn(writer, namespace, premises, write));
+      writeGuardedTxn(writer, namespace, guards, writePremised ?? write);
+    });
+    const readInner = premises === undefined ? readTxn : readPremisedTxn;
+    const decode: Request<DecodedTxn | undefined>['decode'] = (reader) =>
+      readNestedTxn(reader, () => readInner(reader, success, failure));
     const hasWritten = (txn: DecodedTxn | undefined): boolean =>
-      txn !== undefined && hasTxnWritten(txn, success, failure);
-    return { kind: 'txn', isWrite: true, isFenced: true, body, decode, hasWritten };
+      txn !== undefined && txn.isStale !== true && hasTxnWritten(txn, success, failure);
+    return { kind: 'txn', isWrite: true, isFenced: guards.length > 0, body, decode, hasWritten };
   }
 
   #written(write: (writer: ByteWriter) => void): Buffer {

@@ -3,9 +3,11 @@ import type { LoggerDeps } from '../lib/logger.ts';
 import type { Caller, CallOptions } from '../calls/caller.ts';
 import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.ts';
 import type { FailureSource } from '../calls/timeout-errors.ts';
+import { timeLeft } from '../calls/waiting.ts';
 import type { LeaseId } from '../core/ids.ts';
 import { isQuorateError, QuorateError, unsupportedByEtcd } from '../core/quorate-error.ts';
 import type { Condition, Guard, TxnOp } from '../wire/txn-wire.ts';
+import { planBranch, type Planned, type ReadRange } from './planned-ops.ts';
 import type { Requests } from './requests.ts';
 import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-releases.ts';
 
@@ -21,14 +23,17 @@ export interface TxnDeps extends LoggerDeps, FailureSource {
 
 interface SentOp {
   readonly wire: TxnOp;
-  readonly ttl: number | undefined;
-  readonly releases: Releasable | undefined;
+  readonly ttl?: number | undefined;
+  readonly releases?: Releasable | undefined;
   readonly waitMs?: number;
+  readonly planned?: Planned;
 }
 
 interface SentTxn {
   /** The locks that must still be held, or undefined if the transaction requires none. */
   readonly guards: readonly Guard[] | undefined;
+  /** The conditions of the planned operations. If one is false, no branch runs. */
+  readonly premises?: readonly Condition[];
   readonly conditions: readonly Condition[];
   readonly success: readonly SentOp[];
   readonly failure: readonly SentOp[];
@@ -39,14 +44,33 @@ const EXTENSIONS: ReadonlySet<TxnOp['kind']> = new Set(['add', 'append', 'enqueu
 /** Resolves with undefined if a lock in `guards` is no longer held. */
 export function sendTxn(deps: TxnDeps, txn: SentTxn, given: CallOptions): Promise<TxnResponse> {
   const options = given.timeout === undefined ? withOutageTimeout(deps, txn, given) : given;
+  if (txn.success.some(isPlanned) || txn.failure.some(isPlanned)) return planAndSend(deps, txn, options);
   const { requests } = deps;
   const encode: EncodeTxn = ({ guards, success, failure }) =>
-    guards === undefined
+    guards === undefined && txn.premises === undefined
       ? requests.txn(txn.conditions, success, failure)
-      : requests.guardedTxn(guards, txn.conditions, success, failure);
+      : requests.guardedTxn(guards ?? [], txn.conditions, success, failure, txn.premises);
   if (!txn.success.some(isRelease) && !txn.failure.some(isRelease)) return send(deps, txn, options, encode);
   if (!deps.isExactlyOnce()) return Promise.reject(unsupportedByEtcd('the release operation'));
   return deps.releases.commit(txn, options, encode, (encodeReleasing) => send(deps, txn, options, encodeReleasing));
+}
+
+async function planAndSend(deps: TxnDeps, txn: SentTxn, options: CallOptions): Promise<TxnResponse> {
+  const { caller, clock, requests, timeoutMs } = deps;
+  const left = timeLeft(clock, { signal: options.signal, timeout: options.timeout ?? timeoutMs });
+  const read: ReadRange = (range, fields) => caller.call(requests.range(range, 'linearizable', fields), left());
+  for (;;) {
+    const [success, failure] = await Promise.all([planBranch(txn.success, read), planBranch(txn.failure, read)]);
+    const premises = [...success.premises, ...failure.premises];
+    const response = await sendTxn(deps, { ...txn, premises, success: success.ops, failure: failure.ops }, left());
+    if (response === undefined) return undefined;
+    if (response.isStale === true) continue;
+    return { ...response, results: (response.succeeded ? success : failure).resultsOf(response.results) };
+  }
+}
+
+function isPlanned({ planned }: SentOp): boolean {
+  return planned !== undefined;
 }
 
 /** Lets a transaction wait for the cluster for as long as one of its locks can outlast an outage. */
@@ -68,9 +92,9 @@ function isRelease({ wire }: SentOp): boolean {
 
 async function send(deps: TxnDeps, txn: SentTxn, options: CallOptions, encode: EncodeTxn): Promise<TxnResponse> {
   const { caller, expiring, isExactlyOnce } = deps;
-  const { guards, conditions, success, failure } = txn;
+  const { guards, premises, conditions, success, failure } = txn;
   const ops = [...success, ...failure];
-  const extension = extensionIn(conditions, ops);
+  const extension = extensionIn(premises?.concat(conditions) ?? conditions, ops);
   // etcd would treat the unknown comparison as true instead of rejecting it.
   if (extension !== undefined && !isExactlyOnce()) throw unsupportedByEtcd(extension);
   const build: BuildWrite<TxnResponse> = (leaseFor) => {

@@ -49,7 +49,7 @@ export class TxnReleases {
 
   /** Sends a transaction through `send`, and reports its outcome to each lock that one of its branches releases. */
   async commit(
-    { success, failure }: Branches<{ readonly wire: TxnOp; readonly releases: Releasable | undefined }>,
+    { success, failure }: Branches<{ readonly wire: TxnOp; readonly releases?: Releasable | undefined }>,
     { signal, timeout = this.#deps.timeoutMs }: CallOptions,
     encode: EncodeTxn,
     send: (encode: EncodeTxn) => Promise<TxnResponse>,
@@ -80,7 +80,7 @@ export class TxnReleases {
       }
       throw error;
     }
-    const ran = response === undefined ? [] : response.succeeded ? success : failure;
+    const ran = response === undefined || response.isStale === true ? [] : response.succeeded ? success : failure;
     const outcome = response?.isSplit === true ? 'split' : 'released';
     await end((lock) => (ran.some(({ releases }) => releases === lock) ? outcome : 'notReleased'));
     return response;

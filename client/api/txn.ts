@@ -15,6 +15,7 @@ import type { KeyValue } from '../wire/key-value.ts';
 import type { DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.ts';
 import type { PutFields, Sort } from '../wire/kv-requests.ts';
 import type { AddResult, AppendResult, Condition as WireCondition, Guard, Relation, TxnOp } from '../wire/txn-wire.ts';
+import type { Planned } from './planned-ops.ts';
 import { sendTxn, type TxnDeps } from './send-txn.ts';
 import type { Releasable } from './txn-releases.ts';
 
@@ -35,6 +36,8 @@ export class Op<Result> {
   releases: Releasable | undefined;
   /** @internal See `Guard.waitMs`. */
   declare waitMs?: number;
+  /** @internal If it is set, each commit replaces `wire` with the writes of a plan. */
+  declare planned?: Planned;
 
   /** @internal */
   constructor(wire: TxnOp, ttl?: number, onApplied?: (result: Result) => void) {
@@ -409,7 +412,7 @@ function wireOf(condition: Condition): WireCondition {
 
 const PROMISE_AS_OP =
   'then() and else() take no promise. Import put, get and del from this package: a call such as client.kv.put() has ' +
-  'already started, outside the transaction. Only queue.addOp() needs an await';
+  'already started, outside the transaction. Only queue.addOp() and queue.scheduleOp() need an await';
 
 function checkOps(ops: Ops): void {
   for (const op of ops as readonly unknown[]) {

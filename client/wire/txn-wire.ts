@@ -127,9 +127,24 @@ export function writeGuardedTxn(
     writer.number(GRANT_TARGET, token);
     writer.end(begun);
   }
+  writeNestedTxn(writer, writeGuarded);
+}
+
+/** Encodes an outer transaction that checks `premises`, and then runs the nested one. */
+export function writePremisedTxn(
+  writer: ByteWriter,
+  namespace: Namespace,
+  premises: readonly Condition[],
+  writeNested: () => void,
+): void {
+  writeTxnRequest(writer, namespace, premises, [], []);
+  writeNestedTxn(writer, writeNested);
+}
+
+function writeNestedTxn(writer: ByteWriter, writeNested: () => void): void {
   const op = writer.begin(2);
   const txn = writer.begin(4);
-  writeGuarded();
+  writeNested();
   writer.end(txn);
   writer.end(op);
 }
@@ -256,6 +271,8 @@ export interface DecodedTxn {
   readonly revision: Revision;
   /** One result for each operation of the branch that ran. */
   readonly results: readonly unknown[];
+  /** Set if a premise was false, so that no branch ran. */
+  readonly isStale?: true;
 }
 
 /** Scans a TxnResponse and returns `succeeded` and the byte range of each operation's response. */
@@ -299,12 +316,18 @@ export function readTxn(reader: ResponseReader, success: readonly TxnOp[], failu
   return { succeeded, revision, results };
 }
 
-/** Decodes the response to a transaction that required locks. Returns undefined if one was no longer held. */
-export function readGuardedTxn(
+/** Decodes the response to `writePremisedTxn`. */
+export function readPremisedTxn(
   reader: ResponseReader,
   success: readonly TxnOp[],
   failure: readonly TxnOp[],
-): DecodedTxn | undefined {
+): DecodedTxn {
+  const response = readNestedTxn(reader, () => readTxn(reader, success, failure));
+  return response ?? { succeeded: false, revision: reader.revision, results: [], isStale: true };
+}
+
+/** Decodes the response to a transaction that only wraps another. Returns undefined if a guard or premise was false. */
+export function readNestedTxn(reader: ResponseReader, readNested: () => DecodedTxn): DecodedTxn | undefined {
   const { succeeded: isCurrent, places } = readTxnParts(reader);
   const [place] = places;
   if (!isCurrent || place === undefined) return undefined;
@@ -313,7 +336,7 @@ export function readGuardedTxn(
   reader.end = place.end;
   if (reader.tag() !== 34) throw new MalformedMessage('response type does not match its operation');
   reader.enter();
-  const response = readTxn(reader, success, failure);
+  const response = readNested();
   reader.at = whole;
   reader.end = whole;
   reader.revision = revision;

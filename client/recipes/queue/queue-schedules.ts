@@ -1,15 +1,19 @@
 /** Stores, lists, triggers and removes the schedules of a queue, for applications and operators. */
 import { groupOfId } from '../../../common/recipes/queue-groups.ts';
 import { encodeSchedule, SCHEDULES_MAX, type StoredSchedule } from '../../../common/recipes/queue-schedules.ts';
-import { cmp, get } from '../../api/txn.ts';
+import type { Planned, ReadRange } from '../../api/planned-ops.ts';
+import { cmp, type Condition, del, get, Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import type { TimeLeft } from '../../calls/waiting.ts';
+import { checkObject } from '../../core/argument-types.ts';
+import { checkOptions } from '../../core/option-names.ts';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
+import type { DeleteResult } from '../../wire/kv-responses.ts';
 import { findGrammarError } from '../cron/crontab.ts';
 import { commonSlots } from '../cron/rule-change.ts';
-import type { ParseRule } from '../cron/rule-parser.ts';
+import { loadParser, type ParseRule } from '../cron/rule-parser.ts';
 import type { Slots } from '../cron/slots.ts';
-import { isSameTiming, type Timing, timingIn, timingSlots } from '../cron/timing.ts';
+import { isSameTiming, newTiming, type Timing, TIMING_OPTIONS, timingIn, timingSlots } from '../cron/timing.ts';
 import { isUnchanged } from './queue-jobs.ts';
 import type { QueueStore } from './queue-store.ts';
 import { isAsRead, isBusy, jobOf, readSchedules, scheduleIn, scheduleRange, storeOps } from './schedule-state.ts';
@@ -25,10 +29,26 @@ export type QueueSchedule<Value> = Timing & {
   readonly next: Date;
 };
 
-/** A schedule that has passed the checks of its timing and its value. */
-export type NewSchedule = Omit<StoredSchedule, 'lastAt'> & { readonly timing: Timing };
+/** A schedule that has passed the checks of its ID, its timing (`checkedTiming`) and its value. */
+export type NewSchedule = Omit<StoredSchedule, 'lastAt'> & { readonly id: string; readonly timing: Timing };
 
 type Replaced = NonNullable<ReturnType<typeof scheduleIn>>;
+
+/** How to store one schedule, as long as `premises` hold. */
+interface Edit {
+  readonly isNew: boolean;
+  readonly premises: readonly Condition[];
+  /** Empty if the stored schedule is the wanted one. */
+  readonly ops: readonly Op<unknown>[];
+  readonly result: { readonly next: Date };
+}
+
+/** Returns the timing to store for an argument of `method`, or rejects with INVALID_ARGUMENT. */
+export async function checkedTiming(method: string, timing: Timing): Promise<Timing> {
+  checkObject("a schedule needs a timing such as { rule: '0 3 * * *', timezone: 'UTC' } or { every: 60_000 }", timing);
+  checkOptions(method, timing, TIMING_OPTIONS);
+  return newTiming(timing, await loadParser());
+}
 
 export class QueueSchedules {
   readonly #store: QueueStore;
@@ -37,40 +57,43 @@ export class QueueSchedules {
     this.#store = store;
   }
 
-  /** Creates or replaces a schedule, and returns its next due time. */
-  async put(id: string, wanted: NewSchedule, parse: ParseRule, left: TimeLeft): Promise<number> {
-    const store = this.#store;
-    const { deps, keys } = store;
-    const range = scheduleRange(store, id);
-    const all = { prefix: keys.schedules };
-    const grammarError = findGrammarError(wanted.timing.rule);
+  /** Creates or replaces a schedule. Unlike a transaction with `putOp`, it sends no write for an unchanged schedule. */
+  async put(wanted: NewSchedule, left: TimeLeft): Promise<Edit['result']> {
+    const { deps } = this.#store;
+    const read: ReadRange = async (range, fields) =>
+      (await deps.txn().then(get(range, fields)).commit(left())).results[0];
     for (;;) {
-      const { entries, count } = await deps.kv.list(range, { ...left(), limit: 1 });
-      const [kv] = entries;
-      const old = kv && scheduleIn(store, kv);
-      if (grammarError !== undefined && old?.schedule.timing.rule !== wanted.timing.rule) throw grammarError;
-      const schedule = { ...wanted, lastAt: old?.schedule.lastAt ?? 0 };
-      if (old !== undefined && encodeSchedule(schedule).equals(old.kv.value)) return old.nextAt;
-      if (kv === undefined) await this.#checkRoom(left());
-      const nextAt = nextAfterEdit(old, wanted.timing, parse, this.#now());
-      const keyCondition = kv === undefined ? cmp(all).count.lessThan(SCHEDULES_MAX) : isUnchanged(kv);
-      // `dispatch` needs the feature level of groups, so a cluster that lacks it refuses now, and not at the due time.
-      const ops = [
-        ...storeOps(store, id, schedule, nextAt),
-        ...(wanted.groupId === undefined ? [] : [store.dispatch({})]),
-      ];
+      const { premises, steps } = await this.#plan([wanted], read);
+      const { ops, result } = steps[0] as Edit;
+      if (ops.length === 0) return result;
       const txn = deps
         .txn()
-        .if(cmp(range).count.equals(count), keyCondition)
+        .if(...premises)
         .then(...ops);
-      if ((await txn.commit(left())).ok) return nextAt;
+      if ((await txn.commit(left())).ok) return result;
     }
+  }
+
+  /** Returns the operation that creates or replaces a schedule. Each commit reads the stored schedule. */
+  putOp(wanted: NewSchedule): Op<Edit['result']> {
+    const range = scheduleRange(this.#store, wanted.id);
+    const planned: Planned<NewSchedule> = {
+      group: this.#store.prefix,
+      prefix: range.prefix,
+      change: wanted,
+      plan: (changes, read) => this.#plan(changes, read),
+    };
+    return Object.assign(new Op<Edit['result']>(get(range).wire), { planned });
   }
 
   /** Returns false if there is no such schedule. */
   async delete(id: string, options: CallOptions): Promise<boolean> {
     const { deleted } = await this.#store.deps.kv.delete(scheduleRange(this.#store, id), options);
     return deleted > 0;
+  }
+
+  deleteOp(id: string): Op<DeleteResult> {
+    return del(scheduleRange(this.#store, id));
   }
 
   async *list<Value>(
@@ -117,13 +140,40 @@ export class QueueSchedules {
     return memberWallTime() ?? clock.wallTime();
   }
 
-  /** Rejects if the queue has no room for a new schedule. */
-  async #checkRoom(options: CallOptions): Promise<void> {
-    const { deps, keys, label } = this.#store;
-    const read = deps.txn().then(get({ prefix: keys.schedules }, { countOnly: true }));
-    const [schedules] = (await read.commit(options)).results;
-    if ((schedules?.count ?? 0) >= SCHEDULES_MAX)
-      throw new QuorateError('QUEUE_FULL', { detail: `${label} has ${SCHEDULES_MAX} schedules, which is the limit` });
+  /** Rejects if the queue has no room for those of the schedules that are new. */
+  async #plan(
+    wanted: readonly NewSchedule[],
+    read: ReadRange,
+  ): Promise<{ readonly premises: readonly Condition[]; readonly steps: readonly Edit[] }> {
+    const { keys, label } = this.#store;
+    const steps = await Promise.all(wanted.map((schedule) => this.#planEdit(schedule, read)));
+    const premises = steps.flatMap((step) => step.premises);
+    const added = steps.filter(({ isNew }) => isNew).length;
+    if (added === 0) return { premises, steps };
+    const all = { prefix: keys.schedules };
+    const { count } = await read(all, { countOnly: true });
+    if (count + added > SCHEDULES_MAX)
+      throw new QuorateError('QUEUE_FULL', { detail: `${label} has ${count} schedules, and the limit is ${SCHEDULES_MAX}` });
+    return { premises: [...premises, cmp(all).count.lessThan(SCHEDULES_MAX - added + 1)], steps };
+  }
+
+  async #planEdit({ id, ...wanted }: NewSchedule, read: ReadRange): Promise<Edit> {
+    const store = this.#store;
+    const range = scheduleRange(store, id);
+    const { entries, count } = await read(range, { limit: 1 });
+    const [kv] = entries;
+    const old = kv && scheduleIn(store, kv);
+    const grammarError = findGrammarError(wanted.timing.rule);
+    if (grammarError !== undefined && old?.schedule.timing.rule !== wanted.timing.rule) throw grammarError;
+    const isNew = kv === undefined;
+    const premises = [cmp(range).count.equals(count), ...(isNew ? [] : [isUnchanged(kv)])];
+    const schedule = { ...wanted, lastAt: old?.schedule.lastAt ?? 0 };
+    if (old !== undefined && encodeSchedule(schedule).equals(old.kv.value))
+      return { isNew, premises, ops: [], result: { next: new Date(old.nextAt) } };
+    const nextAt = nextAfterEdit(old, wanted.timing, await loadParser(), this.#now());
+    // `dispatch` needs the feature level of groups, so a cluster that lacks it refuses now, and not at the due time.
+    const ops = [...storeOps(store, id, schedule, nextAt), ...(wanted.groupId === undefined ? [] : [store.dispatch({})])];
+    return { isNew, premises, ops, result: { next: new Date(nextAt) } };
   }
 }
 

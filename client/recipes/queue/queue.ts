@@ -10,7 +10,7 @@ import type { Lease } from '../../api/lease.ts';
 import type { StandardSchema } from '../../api/standard-schema.ts';
 import type { Op } from '../../api/txn.ts';
 import { anyValue, type Checked, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.ts';
-import { checkObject, isRecord } from '../../core/argument-types.ts';
+import { isRecord } from '../../core/argument-types.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import { timeLeft } from '../../calls/waiting.ts';
 import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.ts';
@@ -19,14 +19,14 @@ import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-name
 import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.ts';
 import { randomId } from '../../lib/random.ts';
 import { bufferFrom } from '../../wire/bytes.ts';
+import type { DeleteResult } from '../../wire/kv-responses.ts';
 import type { AddResult } from '../../wire/txn-wire.ts';
-import { loadParser } from '../cron/rule-parser.ts';
-import { newTiming, type Timing, TIMING_OPTIONS } from '../cron/timing.ts';
+import type { Timing } from '../cron/timing.ts';
 import type { Job } from './job.ts';
 import { QueueConsumer } from './queue-consumer.ts';
 import { QueueJobs, type QueueStats } from './queue-jobs.ts';
 import { type NewJob, QueueProducer } from './queue-producer.ts';
-import { type QueueSchedule, QueueSchedules } from './queue-schedules.ts';
+import { checkedTiming, type NewSchedule, type QueueSchedule, QueueSchedules } from './queue-schedules.ts';
 import { QueueStore } from './queue-store.ts';
 import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.ts';
 import { checkFunction } from '../runtime/arguments.ts';
@@ -357,19 +357,30 @@ export class Queue<Input, Output = Input> {
     value: Input,
     options: QueueScheduleOptions = {},
   ): Promise<{ readonly next: Date }> {
-    checkName('the ID of a schedule', id);
-    checkObject(
-      "a schedule needs a timing such as { rule: '0 3 * * *', timezone: 'UTC' } or { every: 60_000 }",
-      timing,
-    );
-    checkOptions('queue.schedule', timing, TIMING_OPTIONS);
     checkOptions('queue.schedule', options, GROUP_OPTIONS);
-    const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
     const left = this.#store.timeLeft(options);
-    const parse = await loadParser();
-    const checked = { timing: newTiming(timing, parse), groupId, ...this.#limits };
-    const { payload } = await this.#encode(value, groupId);
-    return { next: new Date(await this.#schedules.put(id, { ...checked, payload }, parse, left)) };
+    return this.#schedules.put(await this.#newSchedule('queue.schedule', id, timing, value, options.group), left);
+  }
+
+  /**
+   * Validates a schedule, and returns an operation that stores it in a transaction, as {@link Queue.schedule} does. The
+   * commit reads the stored schedule, so the operation can be kept and repeated. It counts as up to five operations.
+   *
+   * @throws INVALID_ARGUMENT or INVALID_VALUE. The commit rejects with INVALID_ARGUMENT for a rule that is malformed or
+   * never due, with QUEUE_FULL at 100,000 schedules, and with DUPLICATE_KEY if its branch changes the schedule twice.
+   * @example
+   * ```ts
+   * await client.txn().then(put('tenants/acme', url), await reports.scheduleOp('acme', { every: 60_000 }, url)).commit();
+   * ```
+   */
+  async scheduleOp(
+    id: string,
+    timing: Timing,
+    value: Input,
+    options: Pick<QueueScheduleOptions, 'group'> = {},
+  ): Promise<Op<{ readonly next: Date }>> {
+    checkOptions('queue.scheduleOp', options, { group: true });
+    return this.#schedules.putOp(await this.#newSchedule('queue.scheduleOp', id, timing, value, options?.group));
   }
 
   /** Deletes a schedule, but no job that it has added. Returns false if there is no such schedule. */
@@ -377,6 +388,12 @@ export class Queue<Input, Output = Input> {
     checkName('the ID of a schedule', id);
     checkOptions('queue.unschedule', options, CALL_OPTIONS);
     return this.#schedules.delete(id, options);
+  }
+
+  /** Returns an operation that deletes a schedule in a transaction. In its result, `deleted` is 0 if there was none. */
+  unscheduleOp(id: string): Op<DeleteResult> {
+    checkName('the ID of a schedule', id);
+    return this.#schedules.deleteOp(id);
   }
 
   /** Iterates over the schedules, in the order of their keys. */
@@ -399,6 +416,13 @@ export class Queue<Input, Output = Input> {
     checkOptions('queue.trigger', options, CALL_OPTIONS);
     const jobId = await this.#schedules.trigger(id, this.#store.timeLeft(options));
     return { id: jobId, added: jobId !== undefined };
+  }
+
+  async #newSchedule(method: string, id: string, timing: Timing, value: Input, group?: string): Promise<NewSchedule> {
+    checkName('the ID of a schedule', id);
+    const groupId = group === undefined ? undefined : checkedGroupId(group);
+    const checked = { id, timing: await checkedTiming(method, timing), groupId, ...this.#limits };
+    return { ...checked, payload: (await this.#encode(value, groupId)).payload };
   }
 
   /** `bytes` includes the group. */

@@ -357,9 +357,11 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       release: ['id', CALL],
       cancel: ['id', CALL],
       schedule: ['id', { every: 60_000, ...unset('rule timezone dayFields') }, 1, { ...CALL, group: undefined }],
+      scheduleOp: ['id', { every: 60_000, ...unset('rule timezone dayFields') }, 1, { group: undefined }],
       schedules: [CALL],
       trigger: ['id', CALL],
       unschedule: ['id', CALL],
+      unscheduleOp: ['id'],
     }),
   },
   Assignment: {
