@@ -14,6 +14,7 @@ export const OUTCOME_KINDS = [
   'job-stalled',
   'job-hanging',
   'waits-timed-out',
+  'rows-held',
 ] as const;
 
 export type OutcomeKind = (typeof OUTCOME_KINDS)[number];
@@ -30,6 +31,8 @@ export const BLOCKED_MS = 60_000;
 export const HUNG_REPORT_MS = 60_000;
 /** The most hung jobs of a queue that a consumer reports, and that a member remembers. */
 export const HUNG_JOBS_MAX = 20;
+/** The interval at which the relay of an outbox reports its held rows. */
+export const HELD_REPORT_MS = 10_000;
 /** Failures, stalls or timeouts that are further apart do not belong to one series. */
 export const SERIES_GAP_MS = 600_000;
 /** Longer than the time in which the next failure of a quick run reaches every member. */

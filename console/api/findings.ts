@@ -49,6 +49,8 @@ function linkTo({ kind, name }: Subject): Text {
       return code(name, { screen: 'members' });
     case 'lock':
       return code(bytesOfId(name), { screen: 'lock', name });
+    case 'outbox':
+      return code(name);
     case 'feed':
     case 'partition-set':
     case 'work-set':

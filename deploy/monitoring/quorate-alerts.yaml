@@ -234,6 +234,13 @@ groups:
         annotations:
           summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has stalled feeds: {{ $value }}."
           description: "`quoratectl doctor` names the feeds and their consumers. Start or restart the consumer."
+      - alert: QuorateOutboxHeld
+        expr: max by (namespace, job) (quorate_work_stuck{problem="outbox-held"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has outboxes with held rows: {{ $value }}."
+          description: "`quoratectl doctor` names the outboxes and an error of each. Remove the cause, or delete the rows."
       - alert: QuoratePartitionsUnowned
         expr: max by (namespace, job) (quorate_work_stuck{problem="partitions-unowned"}) > 0
         for: 5m

@@ -38,7 +38,7 @@ export interface CallbackReport {
   readonly error?: unknown;
 }
 
-/** The interval at which a lasting condition is reported again. */
+/** The default interval at which a lasting condition is reported again. */
 const REPEAT_MS = 60_000;
 /** The most unsent outcomes in all, and of one kind and name, so that one failing recipe cannot displace the others. */
 export const UNSENT_MAX = { total: 2_048, perName: 1_024 } as const;
@@ -81,15 +81,15 @@ export class WorkReports {
     else this.#addOther(wire);
   }
 
-  /** Reports `outcome` once a minute until the timer is canceled, because a restarted member knows no earlier report. */
-  repeat(outcome: CallbackReport): Timer | undefined {
+  /** Reports `outcome` after each interval until the timer is canceled, because a restarted member knows no earlier report. */
+  repeat(outcome: CallbackReport, intervalMs = REPEAT_MS): Timer | undefined {
     const { clock, closed, isEnabled } = this.#deps;
     if (!isEnabled()) return undefined;
     const report = (): void => {
       this.add(outcome);
-      if (!closed.aborted) timer = clock.setTimer(report, REPEAT_MS, { unref: true });
+      if (!closed.aborted) timer = clock.setTimer(report, intervalMs, { unref: true });
     };
-    let timer = clock.setTimer(report, REPEAT_MS, { unref: true });
+    let timer = clock.setTimer(report, intervalMs, { unref: true });
     return { cancel: () => timer.cancel() };
   }
 

@@ -3,7 +3,7 @@ export type Level = 'critical' | 'warning' | 'hint';
 
 /** The object that a finding is about. The console links to it. */
 export interface Subject {
-  readonly kind: 'member' | 'lock' | 'schedule' | 'queue' | 'feed' | 'partition-set' | 'work-set' | 'store';
+  readonly kind: 'member' | 'lock' | 'schedule' | 'queue' | 'feed' | 'outbox' | 'partition-set' | 'work-set' | 'store';
   /**
    * The full name, with the namespace, as the object's screen and `show` command take it. Empty for the store. In the
    * name of a lock, `%` and bytes that are not UTF-8 are percent-encoded.

@@ -1,4 +1,5 @@
 /** Turns the stuck work that a member reports into findings. */
+import { OUTBOX_DIRECTORY } from '../../../common/recipes/layouts.ts';
 import { groupOfId } from '../../../common/recipes/queue-groups.ts';
 import { unescapeScheduleName } from '../../../common/recipes/schedule-keys.ts';
 import { formatDuration } from '../../core/duration.ts';
@@ -15,10 +16,11 @@ const DIRECTORIES = {
   schedule: 'cron/',
   queue: 'queue/',
   feed: 'feed/',
+  outbox: OUTBOX_DIRECTORY,
   'partition-set': 'partitions/',
   'work-set': 'work-sets/',
 } as const;
-const SUBJECTS = ['lock', 'schedule', 'queue', 'feed', 'partition-set', 'work-set'] as const;
+const SUBJECTS = ['lock', 'schedule', 'queue', 'feed', 'outbox', 'partition-set', 'work-set'] as const;
 
 /** A problem, with its object's name in full and shortened, and with its age as text. */
 type Facts = StuckWork & Readonly<Record<'short' | 'age', string>>;
@@ -151,6 +153,16 @@ const KINDS: Readonly<Record<string, Kind>> = {
       advice: client
         ? 'check that process, and restart it if its function hangs. If its batches are only slow, set a lower batchSize'
         : `start a consumer. If the feed is no longer used: ${suggest('feeds reset', [name])}`,
+    }),
+  },
+  'outbox-held': {
+    subject: 'outbox',
+    describe: ({ name, short, count, client, error, age }) => ({
+      headline: `outbox ${short} holds ${pluralize(count, 'row')}`,
+      what: `the outbox ${name} has held rows for ${age}. Its relay${client && ` on ${client}`} cannot apply ${pluralize(count, 'row')}: ${error}`,
+      effect: 'these rows do not take effect, and the later jobs of their groups wait',
+      advice:
+        "remove the cause, or delete the rows. The outbox's table in PostgreSQL has each row with its error. This finding also ends if no relay runs",
     }),
   },
   'partitions-unowned': {

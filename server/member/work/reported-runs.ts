@@ -34,6 +34,7 @@ export function recordRun(failing: FailingWork, state: PieceState, outcome: Repo
     case 'job-stalled':
     case 'job-hanging':
     case 'waits-timed-out':
+    case 'rows-held':
       return;
   }
 }

@@ -3,7 +3,7 @@
  * may become the leader that exports the metrics, so a member forwards each outcome to all its peers. Outcomes bypass
  * the log and are sent once: work that keeps failing is reported again.
  */
-import { PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { OUTBOX_DIRECTORY, PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
 import { OUTCOMES_MAX } from '../../../common/work-outcomes.ts';
 import { byteStringFrom } from '../../lib/bytes.ts';
 import type { Clock } from '../../lib/clock.ts';
@@ -16,6 +16,7 @@ import { PeriodicTask } from '../periodic-task.ts';
 import type { BlockedLocks } from './blocked-locks.ts';
 import type { ExpiredRuns } from './expired-runs.ts';
 import type { FailingWork } from './failing-work.ts';
+import { HeldRows } from './held-rows.ts';
 import { HungJobs } from './hung-jobs.ts';
 import { type ReportedOutcome, pieceOf, subjectOf } from './outcome.ts';
 import { itemText, type PieceState } from './piece.ts';
@@ -41,16 +42,18 @@ const INTERVAL_MS = 1_000;
 export const FORWARDED_MAX = 2 * OUTCOMES_MAX;
 
 /** The directory that precedes the last segment of the name, for the objects that are no locks. */
-const DIRECTORIES: Partial<Record<Subject, string>> = {
+const DIRECTORIES: Partial<Record<Subject | 'outbox', string>> = {
   'partition-set': PARTITIONS_LAYOUT.directory,
   'work-set': WORK_SET_LAYOUT.directory,
   queue: QUEUE_LAYOUT.directory,
+  outbox: OUTBOX_DIRECTORY,
 };
 
 export class ReportedWork extends PeriodicTask {
   readonly #deps: ReportedWorkDeps;
   readonly #stalls = new RecentStalls();
   readonly #hungJobs = new HungJobs();
+  readonly #heldRows = new HeldRows();
   #unsent: ReportedOutcome[] = [];
   /** The returned terms of healthy elections. A peer may know of a failure, so they get the room that `#unsent` leaves. */
   #unsentHealthy: ReportedOutcome[] = [];
@@ -78,7 +81,7 @@ export class ReportedWork extends PeriodicTask {
 
   problems(): readonly StuckWork[] {
     const now = this.#deps.clock.now();
-    return [...this.#deps.failing.problems(now), ...this.#stalls.problems(now), ...this.#hungJobs.problems(now)];
+    return [this.#deps.failing, this.#stalls, this.#hungJobs, this.#heldRows].flatMap((known) => known.problems(now));
   }
 
   protected check(): void {
@@ -88,6 +91,7 @@ export class ReportedWork extends PeriodicTask {
     failing.observe(now);
     this.#stalls.forgetOld(now);
     this.#hungJobs.forgetOld(now);
+    this.#heldRows.forgetOld(now);
     const healthy = keepRare(this.#unsentHealthy.splice(0), FORWARDED_MAX - this.#unsent.length, kindAndGroupOf);
     const outcomes = [...this.#unsent.splice(0), ...healthy];
     if (outcomes.length === 0) return;
@@ -110,6 +114,7 @@ export class ReportedWork extends PeriodicTask {
     recordRun(failing, state(), outcome, now);
     if (isStall(outcome)) this.#stalls.add(outcome, now);
     if (outcome.kind === 'job-hanging') this.#hungJobs.add(outcome, now);
+    if (outcome.kind === 'rows-held') this.#heldRows.add(outcome, now);
     if (outcome.kind === 'waits-timed-out') blockedLocks.timedOutLocally(outcome);
   }
 }
@@ -139,6 +144,6 @@ function holderOf(outcome: ReportedOutcome): LostHolder {
 /** Without this check, a finding could name another object than the one whose permission was checked. */
 function hasDirectory(outcome: ReportedOutcome): boolean {
   const { name } = outcome;
-  const directory = DIRECTORIES[subjectOf(outcome)];
+  const directory = DIRECTORIES[outcome.kind === 'rows-held' ? 'outbox' : subjectOf(outcome)];
   return directory === undefined || name.slice(0, name.lastIndexOf('/') + 1).endsWith(directory);
 }

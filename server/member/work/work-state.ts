@@ -20,6 +20,7 @@ export const PROBLEM_CODES = [
   'group-backlog',
   'queue-schedules-overdue',
   'feed-stalled',
+  'outbox-held',
   'partitions-unowned',
   'partitions-failing',
   'items-unowned',

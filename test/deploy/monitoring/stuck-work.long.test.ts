@@ -17,6 +17,7 @@ const ALERTS: Readonly<Record<(typeof ALERTING_CODES)[number], string>> = {
   'groups-blocked': 'QuorateGroupsBlocked',
   'queue-schedules-overdue': 'QuorateQueueSchedulesOverdue',
   'feed-stalled': 'QuorateFeedStalled',
+  'outbox-held': 'QuorateOutboxHeld',
   'partitions-unowned': 'QuoratePartitionsUnowned',
   'partitions-failing': 'QuoratePartitionsFailing',
   'items-unowned': 'QuorateItemsUnowned',
