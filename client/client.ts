@@ -238,6 +238,11 @@ export class Client implements AsyncDisposable {
     return this.#deps.clock;
   }
 
+  /** @internal For the relay of an outbox, which has its own entry point. */
+  get workDeps(): WorkDeps {
+    return this.#recipeDeps;
+  }
+
   /** @internal The `timeout` that `close` would have now by default. */
   get defaultCloseTimeout(): number {
     return Math.max(CLOSE_MS, this.#tasks.stopTimeouts.longestMs);

@@ -14,6 +14,7 @@ export const entryPoints: readonly EntryPoint[] = [
   { subpath: '.', module: 'client/index' },
   { subpath: './cron', module: 'client/cron-index' },
   { subpath: './fence', module: 'client/integrations/fence/index' },
+  { subpath: './outbox', module: 'client/integrations/outbox/index' },
   { subpath: './otel', module: 'client/integrations/otel/index' },
   { subpath: './nestjs', module: 'client/integrations/nestjs/index' },
   { subpath: './fastify', module: 'client/integrations/fastify/index' },

@@ -36,7 +36,8 @@ await compile();
 const cronParserInputs = await embedCronParser();
 await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
 await removeUnreachedDeclarations();
-await writeFenceSql();
+await writeSql('fence', 'postgresFenceSql');
+await writeSql('outbox', 'postgresOutboxSql');
 await bundleWorker('dist/server/backup/worker.js');
 await bundleWorker('dist/server/storage/engine/rocksdb/worker.js');
 const bundled = [
@@ -96,11 +97,11 @@ async function write(place: string, code: string): Promise<void> {
   await writeFile(place, code);
 }
 
-/** Writes `postgresFenceSql` as a file, for migration tools and other languages. */
-async function writeFenceSql(): Promise<void> {
-  const module = new URL('../dist/client/integrations/fence/postgres-functions.js', import.meta.url);
-  const { postgresFenceSql } = (await import(module.href)) as { readonly postgresFenceSql: string };
-  await writeFile(join(root, 'dist/fence.sql'), postgresFenceSql);
+/** Writes the migration `name` of an integration as a file, for migration tools and other languages. */
+async function writeSql(integration: string, name: string): Promise<void> {
+  const module = new URL(`../dist/client/integrations/${integration}/index.js`, import.meta.url);
+  const exported = (await import(module.href)) as Readonly<Record<string, string>>;
+  await writeFile(join(root, `dist/${integration}.sql`), exported[name] as string);
 }
 
 /** Bundles a worker script, which would otherwise spend most of its time resolving and linking modules. */

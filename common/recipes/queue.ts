@@ -71,6 +71,8 @@ export type JobState = (typeof JOB_STATES)[number];
 
 /** The most bytes of a job's payload and encoded group together. */
 export const PAYLOAD_BYTES_MAX = 256 * 1024;
+/** The longest `delay`: about ten years. */
+export const DELAY_MS_MAX = 315_000_000_000;
 /** With the longest ID and payload, a job still fits into the server's limit, even if JSON escapes every character. */
 export const ERROR_LENGTH_MAX = 500;
 /** The length of `failedOn` and of `rejectedBy`. Together they take no more room than an error, which replaces them. */

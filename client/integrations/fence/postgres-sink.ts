@@ -3,7 +3,7 @@ import { hasMethod, wrongType } from '../../core/argument-types.ts';
 import { propertyOf, QuorateError } from '../../core/quorate-error.ts';
 import type { FeedBatch, FeedSink } from '../../recipes/feed/feed.ts';
 import type { Claim, FencingGrant } from './claim.ts';
-import { createPgTables, type PgConnection, type PgConnectionOf, type PgPool } from './postgres.ts';
+import { checkPgPool, createPgTables, type PgConnection, type PgConnectionOf, type PgPool } from './postgres.ts';
 import { fenced } from './sql.ts';
 import { checkTransactionOptions, type FencedTransactionOptions } from './sql-transaction.ts';
 
@@ -29,8 +29,7 @@ interface Position {
 
 /** Creates the tables `feed_cursors` and `fences` that {@link postgresSink} needs, unless they exist. */
 export async function createFeedCursors(pool: PgPool): Promise<void> {
-  const isClient = 'escapeLiteral' in Object(pool) && !hasMethod(pool, 'release');
-  if (!hasMethod(pool, 'connect') || isClient) throw wrongType('createFeedCursors needs a pool of pg', pool);
+  checkPgPool('createFeedCursors', pool);
   return createPgTables(pool, CREATE);
 }
 

@@ -86,6 +86,13 @@ export class QueueSchedules {
     return Object.assign(new Op<Edit['result']>(get(range).wire), { planned });
   }
 
+  /** Rejects a timing that a new schedule cannot have. It sends no request. */
+  async checkNew(timing: Timing): Promise<void> {
+    const grammarError = findGrammarError(timing.rule);
+    if (grammarError !== undefined) throw grammarError;
+    nextAfterEdit(undefined, timing, await loadParser(), this.#now());
+  }
+
   /** Returns false if there is no such schedule. */
   async delete(id: string, options: CallOptions): Promise<boolean> {
     const { deleted } = await this.#store.deps.kv.delete(scheduleRange(this.#store, id), options);

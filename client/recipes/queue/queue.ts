@@ -5,7 +5,7 @@ import {
   isGroup,
   QUEUE_LIMIT_MAX,
 } from '../../../common/recipes/queue-groups.ts';
-import { countAttempts, decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
+import { countAttempts, decodeJob, DELAY_MS_MAX, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
 import type { Lease } from '../../api/lease.ts';
 import type { StandardSchema } from '../../api/standard-schema.ts';
 import type { Op } from '../../api/txn.ts';
@@ -111,6 +111,13 @@ export interface DeadLetter {
   readonly payload: Uint8Array;
 }
 
+interface QueueSettings {
+  readonly name: string;
+  readonly namespace: Buffer;
+  readonly maxDepth: number;
+  readonly maxGroupDepth: number;
+}
+
 const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = {
   value: true,
   codec: true,
@@ -133,8 +140,6 @@ const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
 const DEPTH_MAX = 100_000;
 const GROUP_DEPTH_MAX = 10_000;
 const CONCURRENCY_MAX = 1_000;
-/** The longest `delay`: about ten years. */
-const DELAY_MS_MAX = 315_000_000_000;
 
 /** A work queue. Each job runs at least once, and jobs start in the order of their arrival. A group keeps that order through failures. */
 export class Queue<Input, Output = Input> {
@@ -418,6 +423,24 @@ export class Queue<Input, Output = Input> {
     return { id: jobId, added: jobId !== undefined };
   }
 
+  /** @internal What an outbox stores about the queue. */
+  get settings(): QueueSettings {
+    const { name, deps } = this.#store;
+    return { name, namespace: deps.requests.namespace ?? Buffer.alloc(0), ...this.#limits };
+  }
+
+  /** @internal Validates a job for an outbox, and returns its payload. */
+  async encodeJob(job: Input, options: JobOptions): Promise<Buffer> {
+    return (await this.#encode(job, checkJobOptions(options))).payload;
+  }
+
+  /** @internal Validates a schedule for an outbox, and returns its payload. */
+  async encodeSchedule(id: string, timing: Timing, value: Input, group: string | undefined): Promise<Buffer> {
+    const schedule = await this.#newSchedule('outbox.schedule', id, timing, value, group);
+    await this.#schedules.checkNew(schedule.timing);
+    return schedule.payload;
+  }
+
   async #newSchedule(method: string, id: string, timing: Timing, value: Input, group?: string): Promise<NewSchedule> {
     checkName('the ID of a schedule', id);
     const groupId = group === undefined ? undefined : checkedGroupId(group);
@@ -437,15 +460,7 @@ export class Queue<Input, Output = Input> {
   async #prepare(job: Input, options: JobOptions, reading: CallOptions): Promise<NewJob> {
     const store = this.#store;
     const { id = randomId(store.deps.random, 3), delay = 0, rerun = false } = options;
-    if (options.id !== undefined) checkName('the ID of a job', id);
-    const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
-    checkInteger('delay', delay, 0, DELAY_MS_MAX);
-    if (rerun && groupId !== undefined)
-      throw invalidArgument(
-        `rerun would break the order of the group ${JSON.stringify(options.group)}: remove both id and rerun`,
-      );
-    if (rerun && (options.id === undefined || delay > 0))
-      throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
+    const groupId = checkJobOptions(options);
     const { payload, bytes } = await this.#encode(job, groupId);
     if (delay > 0 && !store.hasFreshTime)
       await withRetries(store.deps, { ...reading, timeout: reading.timeout ?? store.deps.timeoutMs }, store.fetchTime);
@@ -453,6 +468,21 @@ export class Queue<Input, Output = Input> {
     const rules = { ...this.#limits, isUnique: options.id !== undefined, rerun };
     return { id, bytes, op: store.add(stored, store.placeAfter(delay), rules) };
   }
+}
+
+/** Returns the ID of the job's group. */
+function checkJobOptions(options: JobOptions): string | undefined {
+  const { delay = 0, rerun = false } = options;
+  if (options.id !== undefined) checkName('the ID of a job', options.id);
+  const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
+  checkInteger('delay', delay, 0, DELAY_MS_MAX);
+  if (rerun && groupId !== undefined)
+    throw invalidArgument(
+      `rerun would break the order of the group ${JSON.stringify(options.group)}: remove both id and rerun`,
+    );
+  if (rerun && (options.id === undefined || delay > 0))
+    throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
+  return groupId;
 }
 
 function checkedGroupId(group: unknown): string {
