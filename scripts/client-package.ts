@@ -11,7 +11,7 @@ import { reachedFiles } from './reached-files.ts';
 const root = join(import.meta.dirname, '..');
 const target = join(root, 'client/dist/package');
 const INCLUDED =
-  /^(?:cjs\/)?(?:package\.json|fence\.sql|(?:client|common|proto\/etcd|proto\/quorate\/v1)\/.*(?<!descriptors)\.(?:js|d\.ts))$/;
+  /^(?:cjs\/)?(?:package\.json|(?:fence|outbox)\.sql|(?:client|common|proto\/etcd|proto\/quorate\/v1)\/.*(?<!descriptors)\.(?:js|d\.ts))$/;
 /** The client's own code. The package has such a file only if an entry point reaches it. */
 const OWN_CODE = /^(?:cjs\/)?(?:client|common)\//;
 const GENERATED_CODE = /^(?:cjs\/)?proto\/.*\.js$/;

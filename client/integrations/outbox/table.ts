@@ -8,6 +8,8 @@ import { ROW_BYTES, ROW_COLUMNS, type Row } from './row.ts';
 export const PAGE_MAX = { rows: 1_000, bytes: 4 * 1024 * 1024 } as const;
 /** The most rows of a backlog that one scan lists. Each scan passes the index entries that VACUUM has not removed yet. */
 const LISTED_ROWS_MAX = 50_000;
+/** A page of this many rows indicates a backlog. */
+const BACKLOG_ROWS = 250;
 const DUE_HOLDS_MAX = 32;
 const COUNTED_ROWS_MAX = 1_000_000;
 /** The delay before a hold is retried doubles with each failure, from `baseMs` to 6.4 s. */
@@ -78,7 +80,7 @@ export class OutboxTable {
     const [rows = [], holds = []] = await this.#read(page(isWanted, PAGE_MAX.rows), anyHold);
     const last = rows.at(-1)?.['seq'];
     this.#listed.splice(0, typeof last === 'string' ? wanted.indexOf(last) + 1 : wanted.length);
-    this.#hasBacklog = rows.length === PAGE_MAX.rows;
+    this.#hasBacklog = rows.length >= BACKLOG_ROWS;
     return { page: rows, hasHolds: holds.length > 0 };
   }
 

@@ -8,6 +8,7 @@ import { fastifyQuorate } from '../../../client/integrations/fastify/index.ts';
 import * as fence from '../../../client/integrations/fence/index.ts';
 import * as nest from '../../../client/integrations/nestjs/index.ts';
 import { instrument } from '../../../client/integrations/otel/index.ts';
+import * as outboxes from '../../../client/integrations/outbox/index.ts';
 import * as stores from '../../../client/integrations/rate-limit/index.ts';
 import { silentLogger } from '../../../client/lib/logger.ts';
 import { KVDefinition } from '../../../proto/gen/etcd/kv.ts';
@@ -65,6 +66,7 @@ const PEERS = ['http://m9:2380'];
 
 const query = (): Promise<object> => Promise.resolve({ rows: [{ token: '1' }], command: 'COMMIT' });
 const pool = whole({ connect: () => Promise.resolve({ query, on: idle, removeListener: idle, release: idle }) });
+const tx = whole({ query, release: idle });
 const redis = whole({ call: () => Promise.resolve([1, []]) });
 
 export const SUBJECTS: Readonly<Record<string, Subject>> = {
@@ -72,6 +74,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     create: ({ cluster }) => ({
       ...sdk,
       ...fence,
+      ...outboxes,
       ...nest,
       ...stores,
       clusterCron,
@@ -122,6 +125,9 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       currentLock: [],
       createFences: [pool],
       createFeedCursors: [pool],
+      createOutbox: [pool],
+      outbox: [tx],
+      relayOutbox: [client, whole({ connect: () => new Promise(idle) }), SIGNAL],
       postgresSink: [pool, idle, {}],
       fenced: [pool, { name, grant: lock }, idle, unset('isolationLevel evictStale')],
       fencedRedis: [redis, { name, grant: lock }, [['SET', 'k', 'v']]],
@@ -130,6 +136,16 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       fenceStatus: [new Error('x')],
       fenceRequests: [{ name, claim: idle }],
       requestClaim: [whole({})],
+    }),
+  },
+  Outbox: {
+    create: () => outboxes.outbox(tx),
+    calls: ({ client, name }) => ({
+      add: [client.queue(name), 1, unset('id group delay')],
+      put: ['k', 'v'],
+      delete: ['k'],
+      schedule: [client.queue(name), 'id', DAILY, 1, unset('group')],
+      unschedule: [client.queue(name), 'id'],
     }),
   },
   'functions for tests': {

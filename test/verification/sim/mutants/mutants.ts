@@ -7,6 +7,7 @@ import { FAIL_CLOSED_MUTANTS } from './fail-closed-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import { FENCE_CLIENT_MUTANTS } from './fence-client-mutants.ts';
 import { FENCE_MUTANTS } from './fence-mutants.ts';
+import { OUTBOX_MUTANTS } from './outbox-mutants.ts';
 import * as FOCUS from './focus.ts';
 import { FULL_STORE_MUTANTS } from './full-store-mutants.ts';
 import { GRANT_MUTANTS } from './grant-mutants.ts';
@@ -64,6 +65,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(WORK_MUTANTS, FOCUS.RECIPES),
   ...focused(FENCE_MUTANTS, FOCUS.RECIPES),
   ...focused(FENCE_CLIENT_MUTANTS, FOCUS.RECIPES),
+  ...focused(OUTBOX_MUTANTS, FOCUS.RECIPES),
   ...PROGRESS_MUTANTS,
   ...focused(LASTING_WORK_MUTANTS, FOCUS.RECIPES),
   ...focused(USER_MUTANTS, FOCUS.USERS),
