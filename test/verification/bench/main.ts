@@ -23,6 +23,8 @@
  * npm run bench -- queue [--part drain,add,latency,schedules] [--jobs 20000] [--schedules 10000]
  *                        [--groups 0,300,10000] [--rounds 3] [--seconds 0.5, for add]
  *                        [--only quorate-1,quorate-3,groupmq,graphile-worker,pg-boss,bullmq]
+ * npm run bench -- outbox [--part commit,backlog,latency] [--jobs 10000] [--depth 1000000] [--rounds 3]
+ *                         [--seconds 30, for latency] [--only quorate-1,graphile-worker,pg-boss]
  * npm run bench -- work-set [--keys 1000,10000] [--workers 10] [--rounds 5]
  * npm run bench -- fence [--seconds 0.5] [--rounds 9] [--baseline CHECKOUT]
  * npm run bench -- advisory [--seconds 0.5] [--rounds 5] [--warm-up 10]
@@ -86,6 +88,7 @@ import { compareUnawaitedReleases } from './lock-unawaited.ts';
 import { crashReport, LOCK_LOADS } from './lock.ts';
 import { measureLogins } from './logins.ts';
 import { OUTAGE_PARTS, OUTAGE_SYSTEMS, runOutages } from './outage/run.ts';
+import { OUTBOX_PARTS, OUTBOX_SYSTEMS, runOutbox } from './outbox/run.ts';
 import { OPERATIONS } from './overload-load.ts';
 import { runPopularLock } from './popular-lock.ts';
 import { runOverload } from './overload.ts';
@@ -246,6 +249,15 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
       jobs: positive('jobs', values.jobs ?? '20000'),
       schedules: positive('schedules', values.schedules ?? '10000'),
       groupCounts: chosen('groups', values.groups, ['0', '300', '10000']).map(Number),
+      nodeArgs,
+    }),
+  outbox: () =>
+    runOutbox({
+      ...schedule(30, 3),
+      systems: chosen('only', values.only, OUTBOX_SYSTEMS),
+      parts: chosen('part', values.part, OUTBOX_PARTS),
+      jobs: positive('jobs', values.jobs ?? '10000'),
+      rows: positive('depth', values.depth ?? '1000000'),
       nodeArgs,
     }),
   async 'work-set'() {

@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { monotonicMs } from '../../../harness/monotonic.ts';
 import { serve } from '../../../harness/remote-process.ts';
+import { commitJobs, openConnections } from './commits.ts';
 import { type DrivenQueue, type Driver, jobAt, type Peer } from './driver.ts';
 import { connectGraphileWorker, connectPgBoss } from './postgres-drivers.ts';
 import { connectQuorate } from './quorate-driver.ts';
@@ -12,7 +13,8 @@ export type Library = Peer | 'quorate';
 export type ClientRequest =
   | { readonly kind: 'connect'; readonly library: Library; readonly endpoint: string }
   | { readonly kind: 'open'; readonly name: string }
-  | { readonly kind: 'fill'; readonly jobs: number; readonly groups: number }
+  | { readonly kind: 'connect-database'; readonly database: string }
+  | { readonly kind: 'fill' | 'commit'; readonly jobs: number; readonly groups: number }
   | { readonly kind: 'add'; readonly seconds: number; readonly callers: number; readonly groups: number }
   | { readonly kind: 'latency'; readonly jobs: number; readonly groups: number }
   | { readonly kind: 'consume' | 'count' | 'until-drained' | 'stop' };
@@ -46,6 +48,7 @@ let connect: () => Promise<Driver>;
 let driver: Driver;
 let queueName: string;
 let queue: DrivenQueue;
+let connections: Awaited<ReturnType<typeof openConnections>>;
 let starts: Start[];
 let cpuAtStart: NodeJS.CpuUsage;
 let stopConsumer: () => Promise<unknown>;
@@ -111,6 +114,11 @@ serve<ClientRequest>(async (request): Promise<Consumed | number[] | number | voi
       return;
     case 'fill':
       return fill(request.jobs, request.groups);
+    case 'connect-database':
+      connections = await openConnections(request.database);
+      return;
+    case 'commit':
+      return commitJobs(connections, queue, request.jobs, request.groups);
     case 'add':
       return measureAdds(request.seconds, request.callers, request.groups);
     case 'latency':

@@ -56,10 +56,26 @@ export class Clients {
   async drain(jobs: number, groups: number): Promise<Measured> {
     await this.#openQueue([this.#producer, ...this.#consumers]);
     await this.#producer.call({ kind: 'fill', jobs, groups });
+    return this.#measureJobs(jobs, groups, () => this.#callConsumers({ kind: 'consume' }));
+  }
+
+  /** Opens the producer's connections for `commit`. */
+  async connectDatabase(database: string): Promise<void> {
+    await this.#producer.call({ kind: 'connect-database', database });
+  }
+
+  /** Measures from the first transaction until the server has stored the last acknowledgement. */
+  async commit(jobs: number, groups: number): Promise<Measured> {
+    await this.#openQueue([this.#producer, ...this.#consumers]);
+    await this.#callConsumers({ kind: 'consume' });
+    return this.#measureJobs(jobs, groups, () => this.#producer.call({ kind: 'commit', jobs, groups }));
+  }
+
+  async #measureJobs(jobs: number, groups: number, start: () => Promise<unknown>): Promise<Measured> {
     const { pids = [] } = this.#server;
     const serverMicrosBefore = await cpuMicrosOf({ pids });
     const startedAt = monotonicMs();
-    await this.#callConsumers({ kind: 'consume' });
+    await start();
     await this.#untilStarted(jobs, startedAt);
     const drainedAt = await this.#producer.call<number>({ kind: 'until-drained' });
     const serverMicros = (await cpuMicrosOf({ pids })) - serverMicrosBefore;

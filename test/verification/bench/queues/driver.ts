@@ -1,4 +1,6 @@
-/** The operations that the `queue` benchmark needs from each system's client. */
+/** The operations that the benchmarks `queue` and `outbox` need from each system's client. */
+import type { Client } from 'pg';
+
 export const PEERS = ['groupmq', 'graphile-worker', 'pg-boss', 'bullmq'] as const;
 export type Peer = (typeof PEERS)[number];
 
@@ -15,6 +17,8 @@ export interface DrivenQueue {
   add(job: NewJob): Promise<unknown>;
   /** Adds jobs of different groups in the fastest way. */
   addMany(jobs: readonly NewJob[]): Promise<unknown>;
+  /** Adds a job in the open transaction of a PostgreSQL connection, with a prepared statement. */
+  readonly addIn?: (connection: Client, job: NewJob) => Promise<unknown>;
   /** Returns whether the server has stored the acknowledgement of every job. */
   isDrained(): Promise<boolean>;
   /** Starts a consumer that calls `handle` for each job. Resolves with a function that stops the consumer. */

@@ -38,6 +38,7 @@ const POOL_SIZE = 10;
 const GRAPHILE_POLL_MS = 10;
 /** A third of the groups. With larger batches, one consumer locks all named queues. */
 const GRAPHILE_BATCH_SIZE = 100;
+const GRAPHILE_ADD_JOB = { name: 'job', text: 'SELECT FROM graphile_worker.add_job($1, $2, queue_name => $3)' };
 /** Each fetch scans the whole backlog, so it is fastest to fetch the head of every group, and to poll rarely. */
 const PG_BOSS_BATCH_SIZE = 300;
 const PG_BOSS_POLL_MS = 50;
@@ -72,6 +73,8 @@ export async function connectGraphileWorker(endpoint: string): Promise<Driver> {
       add: ({ index, group }) => utils.addJob(task, { index }, { queueName: group }),
       addMany: (jobs) =>
         utils.addJobs(jobs.map(({ index, group }) => ({ identifier: task, payload: { index }, queueName: group }))),
+      addIn: (connection, { index, group }) =>
+        connection.query({ ...GRAPHILE_ADD_JOB, values: [task, JSON.stringify({ index }), group] }),
       isDrained: async () => (await pgPool.query('SELECT FROM graphile_worker._private_jobs LIMIT 1')).rowCount === 0,
       async consume(handle) {
         const tasks = { [task]: async ({ index }: Payload) => handle(index) };
@@ -99,6 +102,10 @@ export async function connectPgBoss(endpoint: string): Promise<Driver> {
             name,
             jobs.map(({ index, group }) => ({ data: { index }, singletonKey: group })),
           ),
+        addIn(connection, { index, group }) {
+          const executeSql = (text: string, values: unknown[]) => connection.query({ name, text, values });
+          return boss.send(name, { index }, { singletonKey: group, db: { executeSql } });
+        },
         async isDrained() {
           const unfinished = "SELECT FROM pgboss.job WHERE name = $1 AND state <> 'completed' LIMIT 1";
           return (await pool.query(unfinished, [name])).rowCount === 0;

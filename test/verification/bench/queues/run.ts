@@ -40,7 +40,7 @@ export interface Settings extends Schedule {
   readonly nodeArgs: readonly string[];
 }
 
-interface Row {
+export interface Row {
   readonly system: System;
   readonly groups: number;
   readonly clients: Clients;
@@ -51,7 +51,7 @@ interface Result extends Row {
 }
 
 /** Steps that end the started processes, in the order of their start. */
-type Cleanups = (() => Promise<void> | void)[];
+export type Cleanups = (() => Promise<void> | void)[];
 
 export async function runQueues(settings: Settings): Promise<void> {
   console.log(`Node.js ${process.versions.node}`);
@@ -59,8 +59,7 @@ export async function runQueues(settings: Settings): Promise<void> {
     await installPeers();
     console.log(PEER_PACKAGES.join(', '));
   }
-  const cleanups: Cleanups = [];
-  try {
+  await withCleanups(async (cleanups) => {
     const rows = [];
     for (const system of settings.systems) rows.push(...(await startRows(system, settings, cleanups)));
     if (settings.parts.includes('drain')) console.log(`\n${await drainReport(rows, settings)}`);
@@ -68,6 +67,13 @@ export async function runQueues(settings: Settings): Promise<void> {
     if (settings.parts.includes('schedules')) console.log(`\n${await schedulesReport(rows, settings)}`);
     // This part is last, because its jobs stay in the queues.
     if (settings.parts.includes('add')) console.log(`\n${await addReport(rows, settings)}`);
+  });
+}
+
+export async function withCleanups<T>(use: (cleanups: Cleanups) => Promise<T>): Promise<T> {
+  const cleanups: Cleanups = [];
+  try {
+    return await use(cleanups);
   } finally {
     for (const cleanup of cleanups.toReversed()) await cleanup();
   }
@@ -87,12 +93,8 @@ async function startRows(system: System, { groupCounts, nodeArgs }: Settings, cl
   return groupCounts.map((groups) => ({ system, clients, groups }));
 }
 
-async function startServer(system: System, nodeArgs: readonly string[], cleanups: Cleanups): Promise<Server> {
-  if (system === 'graphile-worker' || system === 'pg-boss') {
-    const postgres = await startDatabase('postgres', undefined, POSTGRES_ARGS);
-    cleanups.push(() => postgres.stop());
-    return { endpoint: `127.0.0.1:${postgres.port}` };
-  }
+export async function startServer(system: System, nodeArgs: readonly string[], cleanups: Cleanups): Promise<Server> {
+  if (system === 'graphile-worker' || system === 'pg-boss') return startPostgres(cleanups);
   const size = system === 'quorate-1' ? 1 : 3;
   const contender = await (isPeer(system)
     ? startRedis()
@@ -101,8 +103,14 @@ async function startServer(system: System, nodeArgs: readonly string[], cleanups
   return { endpoint: contender.target.endpoint, pids: contender.pids };
 }
 
+export async function startPostgres(cleanups: Cleanups): Promise<Server> {
+  const postgres = await startDatabase('postgres', undefined, POSTGRES_ARGS);
+  cleanups.push(() => postgres.stop());
+  return { endpoint: `127.0.0.1:${postgres.port}` };
+}
+
 /** Warms up each system, and then measures. The order of the rows is reversed in every round. */
-async function measureInTurns(
+export async function measureInTurns(
   rows: readonly Row[],
   rounds: number,
   measure: (row: Row) => Promise<Measured>,
@@ -181,13 +189,13 @@ function rateOf({ rounds }: Result): Spread {
   return spreadOf(rounds.map(({ perSecond }) => perSecond));
 }
 
-function rateCells(result: Result): string[] {
+export function rateCells(result: Result): string[] {
   const { median, min, max } = rateOf(result);
   return [result.system, String(result.groups), median.toFixed(0), `${min.toFixed(0)}-${max.toFixed(0)}`];
 }
 
 /** Compares `system` with the fastest peer that has groups, and without groups with BullMQ, if those rows ran. */
-function peerLines(results: readonly Result[], system: System, groupedRatioMin?: number): string[] {
+export function peerLines(results: readonly Result[], system: System, groupedRatioMin?: number): string[] {
   return [PEER_GROUPS, 0].flatMap((groups) => {
     const alike = results.filter((result) => result.groups === groups);
     const ours = alike.find((result) => result.system === system);
