@@ -9,6 +9,8 @@ import {
   type Queue,
   RetryAfterError,
 } from '../../../client/index.ts';
+import { REPORT_SERVICE } from '../../../client/wire/report-wire.ts';
+import { WorkOutcome } from '../../../proto/gen/quorate/v1/report.ts';
 import { silentLogger } from '../../../client/lib/logger.ts';
 import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.ts';
 import { quorateMain, requirePeer, useMembers } from '../../harness/etcd.ts';
@@ -94,6 +96,17 @@ async function runSchedules(client: Client, name: string): Promise<void> {
   expect(entries.map((kv) => [kv.key, kv.text()])).toEqual([[`queue/${name}/depth`, '0']]);
 }
 
+/** Requires that a member accepts the schedules and the reports of an outbox's relay. */
+async function useOutboxRequests(client: Client): Promise<void> {
+  const queue = client.queue<string>('relayed');
+  await using lock = await client.mutex('relay').acquire();
+  const fenced = client.txn().require(lock);
+  await fenced.then(await queue.scheduleOp('a', EACH_SECOND, 'report')).commit();
+  expect((await fenced.then(queue.unscheduleOp('a')).commit()).results).toMatchObject([{ deleted: 1 }]);
+  const outcomes = [WorkOutcome.create({ kind: 'rows-held', name: Buffer.from('outbox/a'), item: 'shop', count: 1 })];
+  await client.admin.rpc.write(REPORT_SERVICE, 'report', { outcomes });
+}
+
 /** Requires that consumers of both SDKs share the jobs of groups, in order and within the queue's limit. */
 async function shareGroups(current: Client, old: Client, name: string): Promise<void> {
   const queues = [current, old].map((client) => client.queue<string>(name));
@@ -148,6 +161,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
           expect(new Set(Object.values((await cluster.hashes()).hashes)).size).toBe(1);
         await shareBacklog(current, old, 'old');
         await runSchedules(current, 'old-schedules');
+        await useOutboxRequests(current);
         const reminders = current.queue<string>('reminders');
         await reminders.add('later', { id: 'a', delay: 600_000 });
         expect([await reminders.cancel('a'), await reminders.cancel('a')]).toEqual([true, false]);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, type Job, type ProcessOptions, type Timing } from '../../../../client/index.ts';
+import { type Client, type Job, type ProcessOptions, type Queue, type Timing } from '../../../../client/index.ts';
 import { silentLogger } from '../../../../client/lib/logger.ts';
 import { parseScheduledJobId } from '../../../../common/recipes/queue-schedules.ts';
 import { queueKeys } from '../../../../common/recipes/queue.ts';
@@ -44,13 +44,19 @@ async function start(options: TestClusterOptions = {}) {
   };
 }
 
-describe('schedule', () => {
+describe.each(['schedule', 'scheduleOp'])('%s', (method) => {
+  async function save(client: Client, ...args: Parameters<Queue<string>['schedule']>): Promise<{ next: Date }> {
+    if (method === 'schedule') return queueOf(client).schedule(...args);
+    const txn = client.txn().then(await queueOf(client).scheduleOp(...args));
+    return (await txn.commit()).results[0] as { next: Date };
+  }
+
   it('stores a rule or an interval, and returns the next due time', async () => {
-    const { queue, listed } = await start({ startsAt: new Date('2027-01-05T10:00:00Z') });
+    const { other, queue, listed } = await start({ startsAt: new Date('2027-01-05T10:00:00Z') });
     const tokyo = { rule: '0 9 * * *', timezone: 'Asia/Tokyo' };
     const [daily, interval] = [new Date('2027-01-06T00:00:00Z'), new Date('2027-01-05T10:30:00Z')];
-    expect(await queue.schedule('acme', tokyo, 'a')).toEqual({ next: daily });
-    expect(await queue.schedule('bolt', { every: 90 * MINUTE }, 'b', { group: 'b/1' })).toEqual({ next: interval });
+    expect(await save(other, 'acme', tokyo, 'a')).toEqual({ next: daily });
+    expect(await save(other, 'bolt', { every: 90 * MINUTE }, 'b', { group: 'b/1' })).toEqual({ next: interval });
     expect(await listed()).toEqual([
       { id: 'acme', ...tokyo, dayFields: 'both', value: 'a', next: daily },
       { id: 'bolt', every: 90 * MINUTE, group: 'b/1', value: 'b', next: interval },
@@ -59,14 +65,14 @@ describe('schedule', () => {
   });
 
   it('accepts a malformed rule only for the schedule that already has it', async () => {
-    const { queue, other, listed } = await start();
+    const { other, listed } = await start();
     const malformed = { rule: '0 0 2* * *', timezone: 'UTC' };
-    const { next } = await queue.schedule('acme', { ...malformed, rule: '0 0 21-31 * *' }, 'a');
+    const { next } = await save(other, 'acme', { ...malformed, rule: '0 0 21-31 * *' }, 'a');
     const { entries } = await other.kv.list({ prefix: KEYS.schedules });
     for (const entry of entries) await other.kv.put(entry.key, entry.text().replace('21-31', '2*'));
-    expect(await queue.schedule('acme', malformed, 'a')).toEqual({ next });
-    expect(await queue.schedule('acme', malformed, 'b')).toEqual({ next });
-    await expect(queue.schedule('bolt', malformed, 'b')).rejects.toThrow('2* is not valid');
+    expect(await save(other, 'acme', malformed, 'a')).toEqual({ next });
+    expect(await save(other, 'acme', malformed, 'b')).toEqual({ next });
+    await expect(save(other, 'bolt', malformed, 'b')).rejects.toThrow('2* is not valid');
     expect(await listed()).toMatchObject([{ id: 'acme', ...malformed, value: 'b' }]);
   });
 
@@ -83,25 +89,27 @@ describe('schedule', () => {
     [{ evry: MINUTE }, 'evry'],
     ['0 9 * * *', 'timing'],
   ])('rejects the timing %j, and keeps the stored schedule', async (timing, text) => {
-    const { queue, listed } = await start();
-    await queue.schedule('acme', EACH_MINUTE, 'a');
+    const { other, listed } = await start();
+    await save(other, 'acme', EACH_MINUTE, 'a');
     const before = await listed();
-    await expect(queue.schedule('acme', timing as Timing, 'b')).rejects.toMatchObject({
+    await expect(save(other, 'acme', timing as Timing, 'b')).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: expect.stringContaining(text),
     });
-    await expect(queue.schedule('acme', { every: 5_000 }, 7 as never)).rejects.toMatchObject({ code: 'INVALID_VALUE' });
+    await expect(save(other, 'acme', { every: 5_000 }, 7 as never)).rejects.toMatchObject({ code: 'INVALID_VALUE' });
     expect(await listed()).toEqual(before);
   });
 
   it('writes nothing and loses no due time if it is repeated unchanged', async () => {
-    const { cluster, queue, consume, started, advanceTo } = await start();
-    await queue.schedule('acme', EACH_MINUTE, 'a');
+    const { cluster, other, consume, started, advanceTo } = await start();
+    await save(other, 'acme', EACH_MINUTE, 'a');
     await advanceTo(70);
-    expect(await countCommands(cluster, 0, () => queue.schedule('acme', EACH_MINUTE, 'a'))).toBe(0);
+    // A transaction is logged even if it writes no key.
+    const commands = method === 'schedule' ? 0 : 1;
+    expect(await countCommands(cluster, 0, () => save(other, 'acme', EACH_MINUTE, 'a'))).toBe(commands);
     consume();
     await advanceTo(71);
-    expect(await countCommands(cluster, 40_000, () => queue.schedule('acme', EACH_MINUTE, 'a'))).toBe(0);
+    expect(await countCommands(cluster, 40_000, () => save(other, 'acme', EACH_MINUTE, 'a'))).toBe(commands);
     expect(started).toEqual(['a@60']);
   });
 
@@ -110,10 +118,10 @@ describe('schedule', () => {
     ['the timing to one with that time', { every: 30_000 }, ['b@60']],
     ['the timing to one without that time', { every: 50_000 }, []],
   ])('with a missed time, after a change of %s', async (_, timing, expected) => {
-    const { queue, consume, started, advanceTo } = await start();
-    await queue.schedule('acme', EACH_MINUTE, 'a');
+    const { other, consume, started, advanceTo } = await start();
+    await save(other, 'acme', EACH_MINUTE, 'a');
     await advanceTo(70);
-    await queue.schedule('acme', timing, 'b');
+    await save(other, 'acme', timing, 'b');
     consume();
     await advanceTo(80);
     expect(started).toEqual(expected);
@@ -122,13 +130,13 @@ describe('schedule', () => {
   it.each(['replaced', 'deleted and stored'])(
     'repeats no due time if a client whose clock is behind has %s it',
     async (how) => {
-      const { cluster, queue, consume, started, advanceTo } = await start();
+      const { cluster, other, queue, consume, started, advanceTo } = await start();
       const behind = await connectCustom(cluster, 'behind', { namespace: 'app/', aheadMs: () => -20_000 });
-      await queue.schedule('acme', EACH_MINUTE, 'a');
+      await save(other, 'acme', EACH_MINUTE, 'a');
       consume();
       await advanceTo(65);
       if (how !== 'replaced') await cluster.advanceUntil(queue.unschedule('acme'));
-      await cluster.advanceUntil(queueOf(behind).schedule('acme', { every: 30_000 }, 'b'));
+      await cluster.advanceUntil(save(behind, 'acme', { every: 30_000 }, 'b'));
       await advanceTo(95);
       expect(started).toEqual(['a@60', 'b@90']);
     },
