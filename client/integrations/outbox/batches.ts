@@ -63,7 +63,12 @@ export class Batches {
     const read = (outboxId: string) => this.#client.kv.get(recordKey(outboxId), this.#options);
     const records = await Promise.all([read(id), previousId === undefined ? null : read(previousId)]);
     this.#recordRevision = records[0]?.modRevision ?? revision(0);
-    return records.flatMap((kv) => Buffer.from(kv?.value ?? '').toString('hex').match(/.{32}/g) ?? []);
+    return records.flatMap(
+      (kv) =>
+        Buffer.from(kv?.value ?? '')
+          .toString('hex')
+          .match(/.{32}/g) ?? [],
+    );
   }
 
   /** Applies as many of the first rows as fit. After a rejection, the caller must continue with `readRecord`. */

@@ -39,7 +39,9 @@ export async function bind(transact: Transact, namespace: Buffer): Promise<Bindi
   if (!bound.equals(namespace)) {
     const [theirs, ours] = [bound, namespace].map((bytes) => JSON.stringify(String(bytes)));
     const remedy = 'To rebind it, update the column namespace of quorate_outbox_binding';
-    throw invalidArgument(`the outbox ${label} is bound to the namespace ${theirs}, and the client has ${ours}. ${remedy}`);
+    throw invalidArgument(
+      `the outbox ${label} is bound to the namespace ${theirs}, and the client has ${ours}. ${remedy}`,
+    );
   }
   const isCurrent = `id = '${id}' AND namespace = ${bytesLiteral(namespace)} AND place = ${PLACE}`;
   return { id, previousId: row['previous_id'] ?? undefined, label, isCurrent };

@@ -146,7 +146,11 @@ const WRITERS = [
   ),
   writer(
     'quorate_put(key text, value text)',
-    [CHECK_KEY, CHECK_VALUE, checkSize('the key with its value', `${bytesOf('key')} + ${bytesOf('value')}`, ENTRY_BYTES_MAX)],
+    [
+      CHECK_KEY,
+      CHECK_VALUE,
+      checkSize('the key with its value', `${bytesOf('key')} + ${bytesOf('value')}`, ENTRY_BYTES_MAX),
+    ],
     { kind: "'put'", key: utf8('key'), value: utf8('value') },
   ),
   writer('quorate_delete(key text)', [CHECK_KEY, checkSize('the key', bytesOf('key'), ENTRY_BYTES_MAX)], {

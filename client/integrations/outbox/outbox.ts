@@ -61,7 +61,10 @@ const ignore = (): void => undefined;
 export function outbox(tx: OutboxConnection): Outbox {
   const isPgClient = hasMethod(tx, 'query') && (hasMethod(tx, 'escapeLiteral') || hasMethod(tx, 'release'));
   if (!isPgClient || hasMethod(tx, 'beginTransaction'))
-    throw wrongType('outbox takes the pg client of a transaction, and no pool. With an ORM, call the SQL functions', tx);
+    throw wrongType(
+      'outbox takes the pg client of a transaction, and no pool. With an ORM, call the SQL functions',
+      tx,
+    );
   const write = (prepare: () => Columns | Promise<Columns>): Promise<void> => {
     const preparing = Promise.try(prepare);
     preparing.catch(ignore);

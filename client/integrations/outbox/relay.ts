@@ -118,7 +118,8 @@ class Relay {
         const drain = new Drain({ table, batches, reporter, clock, namespace, stopSignal });
         const error: unknown = await drain.run(() => (this.#failures = 0)).catch((thrown: unknown) => thrown);
         if (stopSignal.aborted) return;
-        if (isSuperseded(error)) return logger.warn(`the relay of the outbox ${binding.label} resigns: ${messageOf(error)}`);
+        if (isSuperseded(error))
+          return logger.warn(`the relay of the outbox ${binding.label} resigns: ${messageOf(error)}`);
         if (!isQuorateError(error) || !(isTransient(error) || error.outcome !== 'notApplied')) throw error;
         this.#failures += 1;
         await pause(clock, backoffMs(this.#failures, random), stopSignal).catch(ignore);

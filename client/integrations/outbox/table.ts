@@ -71,7 +71,9 @@ export class OutboxTable {
   async readPending(): Promise<{ readonly page: readonly Fields[]; readonly hasHolds: boolean }> {
     if (this.#hasBacklog && this.#listed.length === 0) {
       const oldest = `SELECT seq FROM quorate_outbox WHERE ${IS_PENDING} ORDER BY seq LIMIT ${LISTED_ROWS_MAX}`;
-      const [[list] = []] = await this.#read(`SELECT string_agg(seq::text, ',' ORDER BY seq) AS seqs FROM (${oldest}) AS oldest`);
+      const [[list] = []] = await this.#read(
+        `SELECT string_agg(seq::text, ',' ORDER BY seq) AS seqs FROM (${oldest}) AS oldest`,
+      );
       this.#listed = list?.['seqs']?.split(',') ?? [];
     }
     const wanted = this.#listed.slice(0, PAGE_MAX.rows);
@@ -148,7 +150,10 @@ export class OutboxTable {
         `UPDATE quorate_outbox SET error = ${error} WHERE ${hasId([refused.row.id])} AND error IS DISTINCT FROM ${error}`,
       );
     }
-    await this.#write(...statements, `UPDATE quorate_outbox_holds SET seq = coalesce((${first}), seq), ${retry} WHERE ${isHold}`);
+    await this.#write(
+      ...statements,
+      `UPDATE quorate_outbox_holds SET seq = coalesce((${first}), seq), ${retry} WHERE ${isHold}`,
+    );
   }
 
   /** Counts the held rows, and describes the hold that has failed most often. */

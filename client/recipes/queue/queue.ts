@@ -5,7 +5,13 @@ import {
   isGroup,
   QUEUE_LIMIT_MAX,
 } from '../../../common/recipes/queue-groups.ts';
-import { countAttempts, decodeJob, DELAY_MS_MAX, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
+import {
+  countAttempts,
+  decodeJob,
+  DELAY_MS_MAX,
+  PAYLOAD_BYTES_MAX,
+  type StoredJob,
+} from '../../../common/recipes/queue.ts';
 import type { Lease } from '../../api/lease.ts';
 import type { StandardSchema } from '../../api/standard-schema.ts';
 import type { Op } from '../../api/txn.ts';

@@ -24,7 +24,13 @@ const QUERIES = {
 } as const;
 
 export type Step = keyof typeof QUERIES | 'read record' | 'commit' | 'commit held' | 'delete held';
-export const STEPS = [...Object.keys(QUERIES), 'read record', 'commit', 'commit held', 'delete held'] as readonly Step[];
+export const STEPS = [
+  ...Object.keys(QUERIES),
+  'read record',
+  'commit',
+  'commit held',
+  'delete held',
+] as readonly Step[];
 
 /** Runs instead of a step, which `send` performs. */
 export type Interceptor = <Result>(step: Step, send: () => Promise<Result>) => Promise<Result>;

@@ -47,7 +47,9 @@ export async function openOutbox(port: number, flags?: object) {
     resources.use(await connect(endpoint ?? member, { namespace: 'app/', timeout: 60_000, logger, ...options }));
   const schema = `shop${(schemas += 1)}`;
   const newPool = (config: PoolConfig = {}): Pool =>
-    resources.adopt(openPool(port, { user: 'app', options: `-c search_path=${schema}`, ...config }), (one) => one.end());
+    resources.adopt(openPool(port, { user: 'app', options: `-c search_path=${schema}`, ...config }), (one) =>
+      one.end(),
+    );
   const pool = newPool();
   await pool.query(`CREATE SCHEMA ${schema}`);
   await createOutbox(pool);
@@ -63,7 +65,9 @@ export async function openOutbox(port: number, flags?: object) {
     return { stop, ended };
   };
   const count = async (condition = 'true', on = pool): Promise<number> =>
-    Number((await on.query<{ count: string }>(`SELECT count(*) FROM quorate_outbox WHERE ${condition}`)).rows[0]?.count);
+    Number(
+      (await on.query<{ count: string }>(`SELECT count(*) FROM quorate_outbox WHERE ${condition}`)).rows[0]?.count,
+    );
 
   return {
     resources,
@@ -91,7 +95,9 @@ export async function openOutbox(port: number, flags?: object) {
     /** Starts a consumer. Returns the values of the jobs that it has run, by group. */
     consume(queue: Queue<unknown>, concurrency = 1): Record<string, unknown[]> {
       const runs: Record<string, unknown[]> = {};
-      start((signal) => queue.process(({ group = '', value }) => void (runs[group] ??= []).push(value), { signal, concurrency }));
+      start((signal) =>
+        queue.process(({ group = '', value }) => void (runs[group] ??= []).push(value), { signal, concurrency }),
+      );
       return runs;
     },
     untilIdle: (queue: Queue<unknown>) => expect.poll(() => depthOf(client, queue)).toBe(0),

@@ -35,7 +35,9 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
       { name: 'queue/jobs' },
       { name: 'queue/jobs/group/a' },
     ]);
-    expect([await depthOf(client, queue), await count(), await count("queue <> 'jobs' OR queue IS NULL")]).toEqual([20, 65, 0]);
+    expect([await depthOf(client, queue), await count(), await count("queue <> 'jobs' OR queue IS NULL")]).toEqual([
+      20, 65, 0,
+    ]);
     const runs = consume(queue);
     await untilCount(0);
     await untilIdle(queue);
@@ -46,19 +48,26 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
   it('are replaced by a later row for their schedule, and are reported to doctor until then', async () => {
     const fixture = await openOutbox(port(), {});
     const { client, member, pool, schema, relay } = fixture;
-    const schedule = (id: string, timing: string): string => `SELECT quorate_schedule('jobs', '${id}', '${timing}', '1');`;
+    const schedule = (id: string, timing: string): string =>
+      `SELECT quorate_schedule('jobs', '${id}', '${timing}', '1');`;
     const findings = async (): Promise<unknown> => {
       const { output } = await runCtl(['doctor', '-o', 'json', `--endpoints=${member.clientUrls[0]}`]);
-      return (JSON.parse(output) as { findings: { code: string }[] }).findings.filter(({ code }) => code === 'outbox-held');
+      return (JSON.parse(output) as { findings: { code: string }[] }).findings.filter(
+        ({ code }) => code === 'outbox-held',
+      );
     };
     const never = '{"rule": "0 0 30 2 *", "timezone": "UTC"}';
-    await pool.query(schedule('a', '{"evry": 1}') + schedule('a', never) + schedule('é', '{}') + schedule('c', '{"every": 1000}'));
+    await pool.query(
+      schedule('a', '{"evry": 1}') + schedule('a', never) + schedule('é', '{}') + schedule('c', '{"every": 1000}'),
+    );
     relay();
     expect(await heldRows(fixture)).toEqual([
       'queue/jobs/schedule/a INVALID_ARGUMENT',
       'queue/jobs/schedule/%C3%A9 INVALID_ARGUMENT',
     ]);
-    await expect.poll(findings, { interval: 500 }).toMatchObject([{ subject: { name: `app/outbox/postgres.${schema}` } }]);
+    await expect
+      .poll(findings, { interval: 500 })
+      .toMatchObject([{ subject: { name: `app/outbox/postgres.${schema}` } }]);
     await pool.query(`${schedule('a', '{"every": 2000}')} SELECT quorate_unschedule('jobs', 'é')`);
     expect(await heldRows(fixture)).toEqual([]);
     expect(await Array.fromAsync(client.queue('jobs').schedules())).toMatchObject([{ every: 2_000 }, { every: 1_000 }]);
@@ -77,7 +86,8 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
     await auth.enable();
     const root = await newClient({ auth: { user: 'root', password: 'root' } });
     const limited = await newClient({ auth: { user: 'relay', password: 'relay' } });
-    const grant = (prefix: string) => root.admin.roles.grantPermission('relay', 'readwrite', { prefix: `app/${prefix}` });
+    const grant = (prefix: string) =>
+      root.admin.roles.grantPermission('relay', 'readwrite', { prefix: `app/${prefix}` });
     await expect(relay(limited).ended).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
     for (const prefix of ['outbox/', 'election/outbox/', 'open']) await grant(prefix);
     await pool.query(`

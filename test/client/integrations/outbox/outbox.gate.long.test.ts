@@ -36,7 +36,9 @@ describe.skipIf(!requireDatabase('postgres'))('an outbox', () => {
     const runs = consume(queue);
     await untilIdle(queue);
     expect(runs).toEqual({ g: [1, 5], '': [2] });
-    const values = await Promise.all(['téxt', 'a', 'b', 'undone'].map(async (key) => (await client.kv.get(key))?.text()));
+    const values = await Promise.all(
+      ['téxt', 'a', 'b', 'undone'].map(async (key) => (await client.kv.get(key))?.text()),
+    );
     expect(values).toEqual([text, undefined, undefined, undefined]);
     expect([...((await client.kv.get(Uint8Array.of(0, 255)))?.value ?? [])]).toEqual([255, 0]);
     expect(await Array.fromAsync(queue.schedules())).toMatchObject([

@@ -11,7 +11,10 @@ import { alwaysLeading, intercepted } from './faults.ts';
 import { depthOf, type Fixture, openOutbox, range, usePostgres } from './fixture.ts';
 
 /** Commits numbered jobs in four groups, with some rollbacks, until `work` has ended. Asserts that each runs once, in order. */
-async function expectOrderDuring(fixture: Fixture, work: (untilProgress: () => Promise<void>) => Promise<void>): Promise<void> {
+async function expectOrderDuring(
+  fixture: Fixture,
+  work: (untilProgress: () => Promise<void>) => Promise<void>,
+): Promise<void> {
   const { client, pool, begin, consume, untilCount, untilIdle } = fixture;
   // Groups fill up often, so rows pass through holds.
   await pool.query('ALTER TABLE quorate_outbox ALTER max_group_depth SET DEFAULT 20, ALTER max_depth SET DEFAULT 50');

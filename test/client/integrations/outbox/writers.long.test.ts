@@ -87,7 +87,9 @@ describe.skipIf(!requireDatabase('postgres'))('writing to an outbox', () => {
   it('counts a delay from the commit', async () => {
     const { client, pool, begin, relay, untilCount } = await openOutbox(port());
     const tx = await begin();
-    await tx.query("SELECT quorate_add_job('jobs', '1', delay_ms => 7200000), quorate_add_job('jobs', '2', delay_ms => 9)");
+    await tx.query(
+      "SELECT quorate_add_job('jobs', '1', delay_ms => 7200000), quorate_add_job('jobs', '2', delay_ms => 9)",
+    );
     const { rows } = await tx.query<{ at: string }>('SELECT clock_timestamp()::text AS at');
     await tx.query('COMMIT');
     const aged = "UPDATE quorate_outbox SET committed_at = committed_at - interval '1 hour' WHERE committed_at > $1";
@@ -127,7 +129,9 @@ describe.skipIf(!requireDatabase('postgres'))('writing to an outbox', () => {
     await admin.query(`CREATE ROLE writer; GRANT USAGE ON SCHEMA ${schema} TO writer`);
     await pool.query('GRANT INSERT ON quorate_outbox TO writer');
     const tx = await begin('BEGIN; CREATE TEMP TABLE quorate_outbox (other int)', admin);
-    await tx.query(`SET session_replication_role = replica; SET ROLE writer; SELECT ${schema}.quorate_put('k', ''); COMMIT`);
+    await tx.query(
+      `SET session_replication_role = replica; SET ROLE writer; SELECT ${schema}.quorate_put('k', ''); COMMIT`,
+    );
     expect(await count('seq IS NOT NULL')).toBe(1);
   });
 
