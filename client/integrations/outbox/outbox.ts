@@ -3,6 +3,7 @@ import { isName, NAME_BYTES_MAX } from '../../../common/recipes/fields.ts';
 import { checkMethod, hasMethod, wrongType } from '../../core/argument-types.ts';
 import { invalid } from '../../core/numbers.ts';
 import { checkOptions } from '../../core/option-names.ts';
+import type { PlainOptions } from '../../core/plain-options.ts';
 import { QuorateError } from '../../core/quorate-error.ts';
 import type { Timing } from '../../recipes/cron/timing.ts';
 import type { JobOptions, Queue, QueueScheduleOptions } from '../../recipes/queue/queue.ts';
@@ -17,7 +18,7 @@ export interface OutboxConnection {
 }
 
 /** Options of {@link Outbox.add}. `delay` counts from the commit. */
-export type OutboxJobOptions = Omit<JobOptions, 'rerun'>;
+export type OutboxJobOptions = Omit<JobOptions, 'rerun'> & PlainOptions;
 
 /** Writes that take effect in Quorate once their PostgreSQL transaction has committed. Await each before the COMMIT. */
 export interface Outbox {

@@ -22,6 +22,7 @@ import { timeLeft } from '../../calls/waiting.ts';
 import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.ts';
 import { describeTimeouts } from '../../calls/timeout-errors.ts';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import type { PlainOptions } from '../../core/plain-options.ts';
 import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.ts';
 import { randomId } from '../../lib/random.ts';
 import { bufferFrom } from '../../wire/bytes.ts';
@@ -436,7 +437,7 @@ export class Queue<Input, Output = Input> {
   }
 
   /** @internal Validates a job for an outbox, and returns its payload. */
-  async encodeJob(job: Input, options: JobOptions): Promise<Buffer> {
+  async encodeJob(job: Input, options: JobOptions & PlainOptions): Promise<Buffer> {
     return (await this.#encode(job, checkJobOptions(options))).payload;
   }
 

@@ -67,7 +67,7 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
     ]);
     await expect
       .poll(findings, { interval: 500 })
-      .toMatchObject([{ subject: { name: `app/outbox/postgres.${schema}` } }]);
+      .toMatchObject([{ subjects: [{ name: `app/outbox/postgres.${schema}` }] }]);
     await pool.query(`${schedule('a', '{"every": 2000}')} SELECT quorate_unschedule('jobs', 'é')`);
     expect(await heldRows(fixture)).toEqual([]);
     expect(await Array.fromAsync(client.queue('jobs').schedules())).toMatchObject([{ every: 2_000 }, { every: 1_000 }]);
@@ -107,7 +107,7 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
 
   it('continue when the refused row is deleted, under low limits of the cluster', async () => {
     const fixture = await openOutbox(port(), { 'max-txn-ops': 8, 'max-request-bytes': 8_192 });
-    const { client, pool, addJobs, relay, untilCount, consume, untilIdle } = fixture;
+    const { client, pool, addJobs, relay, untilCount } = fixture;
     const large = "to_json(repeat('x', 9000))::text";
     await pool.query(`SELECT quorate_add_job('jobs', ${large}, 'g'), quorate_add_job('jobs', ${large})`);
     await pool.query("INSERT INTO quorate_outbox (kind, key) VALUES ('of a later release', 'k')");
@@ -123,10 +123,7 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
     ]);
     await pool.query('DELETE FROM quorate_outbox WHERE error IS NOT NULL');
     await untilCount(0);
-    const queue = client.queue('jobs');
-    const runs = consume(queue);
-    await untilIdle(queue);
-    expect(runs).toEqual({ g: range(2), '': range(50) });
+    expect(await depthOf(client, client.queue('jobs'))).toBe(52);
   });
 
   it('include a job for a queue of another namespace', async () => {

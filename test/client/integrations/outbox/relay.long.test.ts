@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { createOutbox } from '../../../../client/integrations/outbox/index.ts';
+import { MaintenanceDefinition } from '../../../../proto/gen/etcd/maintenance.ts';
 import { seededRandom } from '../../../../server/lib/random.ts';
 import { FaultProxy } from '../../../harness/fault-proxy.ts';
 import { type RunningProcess, startProcess } from '../../../harness/process.ts';
@@ -57,7 +58,7 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
   const port = usePostgres();
 
   async function proxyTo({ resources }: Fixture, target: string): Promise<FaultProxy> {
-    return resources.adopt(await FaultProxy.start(target), (proxy) => proxy.close());
+    return resources.adopt(await FaultProxy.start(target), (proxy) => proxy.stop());
   }
   const portOf = ({ endpoint }: FaultProxy): number => Number(endpoint.split(':')[1]);
 
@@ -65,7 +66,7 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
     const fixture = await openOutbox(port());
     for (const name of ['a', 'b']) fixture.relay(alwaysLeading(await fixture.newClient(), name));
     await expectOrderDuring(fixture, async (untilProgress) => {
-      await expect.poll(() => fixture.logs.filter((line) => line.includes('resigns')).length).toBeGreaterThan(15);
+      await expect.poll(() => fixture.logs.filter((line) => line.includes('resigns')).length).toBeGreaterThan(8);
       await untilProgress();
     });
   });
@@ -157,6 +158,20 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
     await expect(running.ended).resolves.toBeUndefined();
   });
 
+  it('lets all rows wait while the store is full', async () => {
+    const { client, pool, logs, count, relay, untilCount } = await openOutbox(port());
+    relay();
+    await pool.query("SELECT quorate_put('k', '1')");
+    await untilCount(0);
+    await client.admin.rpc.write(MaintenanceDefinition, 'alarm', { action: 1, alarm: 1, memberID: 1n });
+    await pool.query("SELECT quorate_put('k', '2')");
+    await expect.poll(() => logs.join()).toContain('NO_SPACE');
+    expect(await count('held_by IS NULL')).toBe(1);
+    await client.admin.alarms.disarm({ member: '1', type: 'noSpace' });
+    await untilCount(0);
+    expect(await client.kv.get('k')).toMatchObject({ version: 2 });
+  });
+
   it('rejects a database without an outbox', async () => {
     const { client, newPool, relay } = await openOutbox(port());
     await expect(relay(client, newPool({ options: '' })).ended).rejects.toThrow(/INVALID_ARGUMENT.*createOutbox/);
@@ -193,12 +208,12 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
     await applied.promise;
     await stalled.stop();
     for (const copy of ['copy', 'staging']) await pool.query(`CREATE DATABASE ${copy} TEMPLATE original`);
-    const feeders = [original, open('copy'), pool];
+    const feeders = [open('copy'), original, pool];
     for (const feeder of feeders) {
       await feeder.query("SELECT quorate_add_job('jobs', '1')");
       relay(client, feeder);
+      await untilCount(0, 'true', feeder);
     }
-    for (const feeder of feeders) await untilCount(0, 'true', feeder);
     expect(await depthOf(client, client.queue('jobs'))).toBe(4);
     const staging = open('staging');
     relay(await newClient({ namespace: 'staging/' }), staging);

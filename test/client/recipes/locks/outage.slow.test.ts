@@ -18,6 +18,7 @@ type NoRecipe =
   | 'schedules'
   | 'isExactlyOnce'
   | 'clock'
+  | 'workDeps'
   | 'defaultCloseTimeout'
   | 'kv'
   | 'lease'
