@@ -153,7 +153,9 @@ export class QueueSchedules {
     const all = { prefix: keys.schedules };
     const { count } = await read(all, { countOnly: true });
     if (count + added > SCHEDULES_MAX)
-      throw new QuorateError('QUEUE_FULL', { detail: `${label} has ${count} schedules, and the limit is ${SCHEDULES_MAX}` });
+      throw new QuorateError('QUEUE_FULL', {
+        detail: `${label} has ${count} schedules, and the limit is ${SCHEDULES_MAX}`,
+      });
     return { premises: [...premises, cmp(all).count.lessThan(SCHEDULES_MAX - added + 1)], steps };
   }
 
@@ -172,7 +174,10 @@ export class QueueSchedules {
       return { isNew, premises, ops: [], result: { next: new Date(old.nextAt) } };
     const nextAt = nextAfterEdit(old, wanted.timing, await loadParser(), this.#now());
     // `dispatch` needs the feature level of groups, so a cluster that lacks it refuses now, and not at the due time.
-    const ops = [...storeOps(store, id, schedule, nextAt), ...(wanted.groupId === undefined ? [] : [store.dispatch({})])];
+    const ops = [
+      ...storeOps(store, id, schedule, nextAt),
+      ...(wanted.groupId === undefined ? [] : [store.dispatch({})]),
+    ];
     return { isNew, premises, ops, result: { next: new Date(nextAt) } };
   }
 }

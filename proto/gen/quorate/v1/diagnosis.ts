@@ -431,7 +431,7 @@ export interface StuckResponse {
   more: boolean;
 }
 
-/** A problem of one lock, election, schedule, queue, feed or partition set. */
+/** A problem of one lock, election, schedule, queue, feed, outbox or set. */
 export interface StuckWork {
   /**
    * The kind of problem, which defines `count`. Later releases may add codes.
@@ -448,6 +448,7 @@ export interface StuckWork {
    *   group-backlog       `count` jobs wait in deep groups of a queue
    *   queue-schedules-overdue  `count` schedules of a queue add no job. The error of each item is the reason
    *   feed-stalled        changes wait for a feed whose cursor does not advance
+   *   outbox-held         the relay of an outbox cannot apply `count` rows. `name` is the one that the relay has reported
    *   partitions-unowned  `count` partitions of a set have no owner
    *   partitions-failing  the runs of `count` partitions of a set keep failing
    *   items-unowned       `count` items of a work set have no worker

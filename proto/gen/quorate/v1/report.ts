@@ -36,15 +36,16 @@ export interface WorkOutcome {
    *   job-stalled        the client aborted the stalled callback of a queue's job
    *   job-hanging        a job has made no progress for `duration_ms`, and other jobs wait behind it. It is repeated each minute
    *   waits-timed-out    `count` calls have timed out within the client, behind its own holder of a lock
+   *   rows-held          the relay of an outbox cannot apply `count` rows. It is repeated every 10 s, and 0 rows end it
    */
   kind: string;
-  /** The full name of the lock, election, queue or set, such as `shop/queue/mail`. At most 1,024 bytes. */
+  /** The full name of the lock, election, queue, set or outbox, such as `shop/queue/mail`. At most 1,024 bytes. */
   name: Buffer;
   /** The index of the partition. */
   partition: number;
   /** The fencing token of the holder, term, partition or job. */
   token: bigint;
-  /** The number of runs or calls, for the kinds that name it. */
+  /** The number of runs, calls or rows, for the kinds that name it. */
   count: number;
   /** How long the failed callback ran, or for how long the calls have timed out. */
   durationMs: number;
@@ -56,7 +57,7 @@ export interface WorkOutcome {
   delayMs?:
     | number
     | undefined;
-  /** The ID of a work set's item, as in the set's keys, or of a hanging job. From 1 to 128 bytes. */
+  /** The ID of a work set's item, as in the set's keys, or of a hanging job, or the name of an outbox. From 1 to 128 bytes. */
   item?: string | undefined;
 }
 

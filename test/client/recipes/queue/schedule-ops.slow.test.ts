@@ -52,7 +52,9 @@ it('saves and deletes a key with its schedule, and keeps the positions of the re
   await client.txn().then(bolt).commit();
   const saved = await client.txn().then(bolt, put('tenant', 'x'), acme, get('tenant')).commit();
   expect(saved.results).toMatchObject([{ next: new Date(5_000) }, {}, { next: new Date(60_000) }, { key: 'tenant' }]);
-  expect((await client.kv.list({ prefix: queueKeys('reports').schedules })).entries[0]?.modRevision).toBe(saved.revision);
+  expect((await client.kv.list({ prefix: queueKeys('reports').schedules })).entries[0]?.modRevision).toBe(
+    saved.revision,
+  );
 
   const removed = await client.txn().then(del('tenant'), queue.unscheduleOp('acme'), queue.unscheduleOp('ac')).commit();
   expect(removed.results).toMatchObject([{ deleted: 1 }, { deleted: 1 }, { deleted: 0 }]);
@@ -122,7 +124,10 @@ it('is fenced with its transaction', async () => {
   const { client, other, queue } = await start();
   const lease = await client.lease.grant({ ttl: 60_000 });
   const lock = await client.mutex('relay').acquire({ lease });
-  const txn = client.txn().require(lock).then(await queue.scheduleOp('acme', EACH_MINUTE, 'a'));
+  const txn = client
+    .txn()
+    .require(lock)
+    .then(await queue.scheduleOp('acme', EACH_MINUTE, 'a'));
   beforeNextWrite(() => other.lease.revoke(lease.id));
   await expect(txn.commit()).rejects.toMatchObject({ code: 'FENCED' });
   expect(await listed(client)).toEqual([]);
@@ -141,7 +146,10 @@ it('counts all new schedules of a transaction against the limit, also after the 
   const { client, other, queue } = await start();
   const commit = async (...ids: string[]) => {
     const ops = await Promise.all(ids.map((id) => queue.scheduleOp(id, EACH_MINUTE, '')));
-    return client.txn().then(put('saved', ids.join('')), ...ops).commit();
+    return client
+      .txn()
+      .then(put('saved', ids.join('')), ...ops)
+      .commit();
   };
   const full = { code: 'QUEUE_FULL', message: expect.stringContaining(`the limit is ${SCHEDULES_MAX}`) };
   await expect(commit('a', 'b', 'c', 'd')).rejects.toMatchObject(full);

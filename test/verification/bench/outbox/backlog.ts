@@ -59,7 +59,11 @@ export async function backlogReport({ rows, rounds, nodeArgs }: BacklogSettings)
     const evenness = spreadOf(results[load].map(({ quarters }) => Math.min(...quarters) / Math.max(...quarters)));
     return [
       verdictLine(ratio.median >= RATIO_MIN, `${load} / add: at least ${RATIO_MIN}`, ratio),
-      verdictLine(evenness.median >= EVENNESS_MIN, `${load}, slowest / fastest quarter: at least ${EVENNESS_MIN}`, evenness),
+      verdictLine(
+        evenness.median >= EVENNESS_MIN,
+        `${load}, slowest / fastest quarter: at least ${EVENNESS_MIN}`,
+        evenness,
+      ),
     ];
   });
   return [
