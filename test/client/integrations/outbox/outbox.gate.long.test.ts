@@ -90,10 +90,11 @@ describe.skipIf(!requireDatabase('postgres'))('an outbox', () => {
     expect(runs).toEqual({ full: range(5), free: [5] });
   });
 
-  it.each([
-    ['lost response', 'after', 'commit'],
-    ['rival', 'before', 'commit'],
-  ] as const)('applies each row once with a %s %s %s', async (fault, when, step) => {
-    await expectExactlyOnce(await openOutbox(port()), { fault, when, step });
+  it('applies each row once with a lost response after commit', async () => {
+    await expectExactlyOnce(await openOutbox(port()), { fault: 'lost response', when: 'after', step: 'commit' });
+  });
+
+  it('applies each row once with a rival before commit', async () => {
+    await expectExactlyOnce(await openOutbox(port()), { fault: 'rival', when: 'before', step: 'commit' });
   });
 });
