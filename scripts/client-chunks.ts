@@ -23,6 +23,8 @@ const DECORATOR_IMPORTS = [
   'client/recipes/cron/spec.js',
   'client/recipes/locks/grant-values.js',
 ];
+/** Its relay needs a client, and so may use any chunk. As a root, it would make every program load more files. */
+const OUTBOX = 'client/integrations/outbox/index.js';
 /** These small functions take a client, and import only error helpers. One chunk for all adds nothing to a bundle. */
 const CLIENT_FUNCTIONS = [
   'client/api/liveness.js',
@@ -37,7 +39,7 @@ type ImportGraph = ReadonlyMap<string, readonly string[]>;
 export async function mergeClientModules(): Promise<void> {
   const graph = await readImportGraph();
   const modules = new Set([...reachedFrom(MAIN, graph)].filter((module) => MERGED_FOLDERS.test(module)));
-  const entryPoints = clientEntryPoints.map(({ module }) => `${module}.js`);
+  const entryPoints = clientEntryPoints.map(({ module }) => `${module}.js`).filter((module) => module !== OUTBOX);
   const roots = [...entryPoints, ...(graph.get(MAIN) ?? []), ...FIXED_PATHS, ...DECORATOR_IMPORTS];
   const chunkOf = assignChunks(modules, roots, graph);
   const importedElsewhere = new Set(

@@ -132,7 +132,7 @@ it.each([
   { module: 'integrations/fence/index.js', needGrpc: [] },
   { module: 'integrations/nestjs/index.js', needGrpc: ['QuorateModule', 'WithLock'] },
   { module: 'integrations/otel/index.js', needGrpc: [] },
-  { module: 'integrations/outbox/index.js', needGrpc: [] },
+  { module: 'integrations/outbox/index.js', needGrpc: ['relayOutbox'] },
   { module: 'integrations/rate-limit/index.js', needGrpc: [] },
 ])('a bundle of one export of $module has gRPC only for $needGrpc', async ({ module, needGrpc }) => {
   async function bundleOf(exported: string) {
