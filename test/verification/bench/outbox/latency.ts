@@ -37,7 +37,7 @@ async function timeRow({ client, pool }: Testbed, key: string): Promise<number> 
   let sentAt = NaN;
   for await (const batch of client.watch(key, { initial: true, signal: AbortSignal.timeout(ROW_TIMEOUT_MS) })) {
     if (batch.kind === 'events') return monotonicMs() - sentAt;
-    if (batch.kind !== 'initial') continue;
+    if (batch.kind !== 'synced') continue;
     sentAt = monotonicMs();
     await pool.query("SELECT quorate_put($1, 'value')", [key]);
   }
