@@ -4,14 +4,13 @@
  */
 import { QuorateError } from '../core/quorate-error.ts';
 import { bufferFrom } from '../wire/bytes.ts';
-import type { RangeFields } from '../wire/kv-requests.ts';
 import type { RangeResult } from '../wire/kv-responses.ts';
 import type { Condition, TxnOp } from '../wire/txn-wire.ts';
 
 /** Reads in the namespace of the client that commits. */
 export type ReadRange = (
   range: { readonly prefix: string },
-  fields: Pick<RangeFields, 'limit' | 'countOnly'>,
+  fields: { readonly limit?: number; readonly countOnly?: boolean },
 ) => Promise<RangeResult>;
 
 export interface Plan {

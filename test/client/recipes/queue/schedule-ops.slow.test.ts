@@ -95,7 +95,7 @@ it.each([
     .require(held)
     .then(put('saved', ''), await queue.scheduleOp('acme', EACH_MINUTE, value), released.releaseOp())
     .else(put('else', ''), released.releaseOp());
-  const changed = vi.fn(change);
+  const changed = vi.fn<(client: Client) => Promise<unknown>>(change);
   beforeNextWrite(() => changed(other));
   expect((await txn.commit()).ok).toBe(true);
   expect(changed).toHaveBeenCalledOnce();

@@ -19,7 +19,7 @@ let client: Awaited<ReturnType<typeof connect>>;
 let pool: Pool;
 let stop = new AbortController();
 let running: Promise<unknown> = Promise.resolve();
-let failure: unknown;
+let failure: Error | undefined;
 
 async function addBacklog(jobs: number): Promise<void> {
   const queues = new Map<string, Queue<{ index: number }>>();
@@ -35,7 +35,7 @@ async function addBacklog(jobs: number): Promise<void> {
 }
 
 function runInBackground(work: Promise<unknown>): void {
-  running = work.catch((error: unknown) => (failure = error));
+  running = work.catch((error: unknown) => (failure = error as Error));
 }
 
 serve<RelayRequest>(async (request): Promise<number | void> => {
