@@ -8,7 +8,7 @@ import type { TimeLeft } from '../../calls/waiting.ts';
 import { checkObject } from '../../core/argument-types.ts';
 import { checkOptions } from '../../core/option-names.ts';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.ts';
-import type { DeleteResult } from '../../wire/kv-responses.ts';
+import type { DeleteResult, RangeResult } from '../../wire/kv-responses.ts';
 import { findGrammarError } from '../cron/crontab.ts';
 import { commonSlots } from '../cron/rule-change.ts';
 import { loadParser, type ParseRule } from '../cron/rule-parser.ts';
@@ -61,7 +61,7 @@ export class QueueSchedules {
   async put(wanted: NewSchedule, left: TimeLeft): Promise<Edit['result']> {
     const { deps } = this.#store;
     const read: ReadRange = async (range, fields) =>
-      (await deps.txn().then(get(range, fields)).commit(left())).results[0];
+      (await deps.txn().then(get(range, fields)).commit(left())).results[0] as RangeResult;
     for (;;) {
       const { premises, steps } = await this.#plan([wanted], read);
       const { ops, result } = steps[0] as Edit;
