@@ -81,19 +81,19 @@ export async function openOutbox(port: number, flags?: object) {
     count,
     relay: (by: Client = client, on: PgPool = pool) => start((signal) => relayOutbox(by, on, { signal })),
     /** Returns a connection with an open transaction. */
-    async begin(statement = 'BEGIN', on = pool): Promise<PoolClient> {
+    begin: async (statement = 'BEGIN', on = pool): Promise<PoolClient> => {
       const tx = resources.adopt(await on.connect(), (one) => one.release(true));
       await tx.query(statement);
       return tx;
     },
     /** Adds the jobs `from` to `to` in one transaction. `group` is an SQL expression, which may use the job's number `n`. */
-    async addJobs(queue: string, from: number, to: number, group = 'NULL'): Promise<void> {
+    addJobs: async (queue: string, from: number, to: number, group = 'NULL'): Promise<void> => {
       const rows = 'generate_series($2::int, $3::int) AS n';
       await pool.query(`SELECT count(quorate_add_job($1, n::text, ${group})) FROM ${rows}`, [queue, from, to]);
     },
     untilCount: (rows: number, condition?: string, on?: Pool) => expect.poll(() => count(condition, on)).toBe(rows),
     /** Starts a consumer. Returns the values of the jobs that it has run, by group. */
-    consume(queue: Queue<unknown>, concurrency = 1): Record<string, unknown[]> {
+    consume: (queue: Queue<unknown>, concurrency = 1): Record<string, unknown[]> => {
       const runs: Record<string, unknown[]> = {};
       start((signal) =>
         queue.process(({ group = '', value }) => void (runs[group] ??= []).push(value), { signal, concurrency }),
