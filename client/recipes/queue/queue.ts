@@ -5,28 +5,35 @@ import {
   isGroup,
   QUEUE_LIMIT_MAX,
 } from '../../../common/recipes/queue-groups.ts';
-import { countAttempts, decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '../../../common/recipes/queue.ts';
+import {
+  countAttempts,
+  decodeJob,
+  DELAY_MS_MAX,
+  PAYLOAD_BYTES_MAX,
+  type StoredJob,
+} from '../../../common/recipes/queue.ts';
 import type { Lease } from '../../api/lease.ts';
 import type { StandardSchema } from '../../api/standard-schema.ts';
 import type { Op } from '../../api/txn.ts';
 import { anyValue, type Checked, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.ts';
-import { checkObject, isRecord } from '../../core/argument-types.ts';
+import { isRecord } from '../../core/argument-types.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import { timeLeft } from '../../calls/waiting.ts';
 import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.ts';
 import { describeTimeouts } from '../../calls/timeout-errors.ts';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.ts';
+import type { PlainOptions } from '../../core/plain-options.ts';
 import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.ts';
 import { randomId } from '../../lib/random.ts';
 import { bufferFrom } from '../../wire/bytes.ts';
+import type { DeleteResult } from '../../wire/kv-responses.ts';
 import type { AddResult } from '../../wire/txn-wire.ts';
-import { loadParser } from '../cron/rule-parser.ts';
-import { newTiming, type Timing, TIMING_OPTIONS } from '../cron/timing.ts';
+import type { Timing } from '../cron/timing.ts';
 import type { Job } from './job.ts';
 import { QueueConsumer } from './queue-consumer.ts';
 import { QueueJobs, type QueueStats } from './queue-jobs.ts';
 import { type NewJob, QueueProducer } from './queue-producer.ts';
-import { type QueueSchedule, QueueSchedules } from './queue-schedules.ts';
+import { checkedTiming, type NewSchedule, type QueueSchedule, QueueSchedules } from './queue-schedules.ts';
 import { QueueStore } from './queue-store.ts';
 import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.ts';
 import { checkFunction } from '../runtime/arguments.ts';
@@ -111,6 +118,13 @@ export interface DeadLetter {
   readonly payload: Uint8Array;
 }
 
+interface QueueSettings {
+  readonly name: string;
+  readonly namespace: Buffer;
+  readonly maxDepth: number;
+  readonly maxGroupDepth: number;
+}
+
 const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = {
   value: true,
   codec: true,
@@ -133,8 +147,6 @@ const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
 const DEPTH_MAX = 100_000;
 const GROUP_DEPTH_MAX = 10_000;
 const CONCURRENCY_MAX = 1_000;
-/** The longest `delay`: about ten years. */
-const DELAY_MS_MAX = 315_000_000_000;
 
 /** A work queue. Each job runs at least once, and jobs start in the order of their arrival. A group keeps that order through failures. */
 export class Queue<Input, Output = Input> {
@@ -357,19 +369,30 @@ export class Queue<Input, Output = Input> {
     value: Input,
     options: QueueScheduleOptions = {},
   ): Promise<{ readonly next: Date }> {
-    checkName('the ID of a schedule', id);
-    checkObject(
-      "a schedule needs a timing such as { rule: '0 3 * * *', timezone: 'UTC' } or { every: 60_000 }",
-      timing,
-    );
-    checkOptions('queue.schedule', timing, TIMING_OPTIONS);
     checkOptions('queue.schedule', options, GROUP_OPTIONS);
-    const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
     const left = this.#store.timeLeft(options);
-    const parse = await loadParser();
-    const checked = { timing: newTiming(timing, parse), groupId, ...this.#limits };
-    const { payload } = await this.#encode(value, groupId);
-    return { next: new Date(await this.#schedules.put(id, { ...checked, payload }, parse, left)) };
+    return this.#schedules.put(await this.#newSchedule('queue.schedule', id, timing, value, options.group), left);
+  }
+
+  /**
+   * Validates a schedule, and returns an operation that stores it in a transaction, as {@link Queue.schedule} does. The
+   * commit reads the stored schedule, so the operation can be kept and repeated. It counts as up to five operations.
+   *
+   * @throws INVALID_ARGUMENT or INVALID_VALUE. The commit rejects with INVALID_ARGUMENT for a rule that is malformed or
+   * never due, with QUEUE_FULL at 100,000 schedules, and with DUPLICATE_KEY if its branch changes the schedule twice.
+   * @example
+   * ```ts
+   * await client.txn().then(put('tenants/acme', url), await reports.scheduleOp('acme', { every: 60_000 }, url)).commit();
+   * ```
+   */
+  async scheduleOp(
+    id: string,
+    timing: Timing,
+    value: Input,
+    options: Pick<QueueScheduleOptions, 'group'> = {},
+  ): Promise<Op<{ readonly next: Date }>> {
+    checkOptions('queue.scheduleOp', options, { group: true });
+    return this.#schedules.putOp(await this.#newSchedule('queue.scheduleOp', id, timing, value, options?.group));
   }
 
   /** Deletes a schedule, but no job that it has added. Returns false if there is no such schedule. */
@@ -377,6 +400,12 @@ export class Queue<Input, Output = Input> {
     checkName('the ID of a schedule', id);
     checkOptions('queue.unschedule', options, CALL_OPTIONS);
     return this.#schedules.delete(id, options);
+  }
+
+  /** Returns an operation that deletes a schedule in a transaction. In its result, `deleted` is 0 if there was none. */
+  unscheduleOp(id: string): Op<DeleteResult> {
+    checkName('the ID of a schedule', id);
+    return this.#schedules.deleteOp(id);
   }
 
   /** Iterates over the schedules, in the order of their keys. */
@@ -401,6 +430,31 @@ export class Queue<Input, Output = Input> {
     return { id: jobId, added: jobId !== undefined };
   }
 
+  /** @internal What an outbox stores about the queue. */
+  get settings(): QueueSettings {
+    const { name, deps } = this.#store;
+    return { name, namespace: deps.requests.namespace ?? Buffer.alloc(0), ...this.#limits };
+  }
+
+  /** @internal Validates a job for an outbox, and returns its payload. */
+  async encodeJob(job: Input, options: JobOptions & PlainOptions): Promise<Buffer> {
+    return (await this.#encode(job, checkJobOptions(options))).payload;
+  }
+
+  /** @internal Validates a schedule for an outbox, and returns its payload. */
+  async encodeSchedule(id: string, timing: Timing, value: Input, group: string | undefined): Promise<Buffer> {
+    const schedule = await this.#newSchedule('outbox.schedule', id, timing, value, group);
+    await this.#schedules.checkNew(schedule.timing);
+    return schedule.payload;
+  }
+
+  async #newSchedule(method: string, id: string, timing: Timing, value: Input, group?: string): Promise<NewSchedule> {
+    checkName('the ID of a schedule', id);
+    const groupId = group === undefined ? undefined : checkedGroupId(group);
+    const checked = { id, timing: await checkedTiming(method, timing), groupId, ...this.#limits };
+    return { ...checked, payload: (await this.#encode(value, groupId)).payload };
+  }
+
   /** `bytes` includes the group. */
   async #encode(job: Input, groupId = ''): Promise<{ readonly payload: Buffer; readonly bytes: number }> {
     const payload = bufferFrom(await this.#values.encode(job));
@@ -413,15 +467,7 @@ export class Queue<Input, Output = Input> {
   async #prepare(job: Input, options: JobOptions, reading: CallOptions): Promise<NewJob> {
     const store = this.#store;
     const { id = randomId(store.deps.random, 3), delay = 0, rerun = false } = options;
-    if (options.id !== undefined) checkName('the ID of a job', id);
-    const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
-    checkInteger('delay', delay, 0, DELAY_MS_MAX);
-    if (rerun && groupId !== undefined)
-      throw invalidArgument(
-        `rerun would break the order of the group ${JSON.stringify(options.group)}: remove both id and rerun`,
-      );
-    if (rerun && (options.id === undefined || delay > 0))
-      throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
+    const groupId = checkJobOptions(options);
     const { payload, bytes } = await this.#encode(job, groupId);
     if (delay > 0 && !store.hasFreshTime)
       await withRetries(store.deps, { ...reading, timeout: reading.timeout ?? store.deps.timeoutMs }, store.fetchTime);
@@ -429,6 +475,21 @@ export class Queue<Input, Output = Input> {
     const rules = { ...this.#limits, isUnique: options.id !== undefined, rerun };
     return { id, bytes, op: store.add(stored, store.placeAfter(delay), rules) };
   }
+}
+
+/** Returns the ID of the job's group. */
+function checkJobOptions(options: JobOptions): string | undefined {
+  const { delay = 0, rerun = false } = options;
+  if (options.id !== undefined) checkName('the ID of a job', options.id);
+  const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
+  checkInteger('delay', delay, 0, DELAY_MS_MAX);
+  if (rerun && groupId !== undefined)
+    throw invalidArgument(
+      `rerun would break the order of the group ${JSON.stringify(options.group)}: remove both id and rerun`,
+    );
+  if (rerun && (options.id === undefined || delay > 0))
+    throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
+  return groupId;
 }
 
 function checkedGroupId(group: unknown): string {
