@@ -1,6 +1,7 @@
 /** The tables and queries of the connectors. A connector copies the messages of one tenant, each exactly once. */
 import { Pool, type PoolClient, type PoolConfig } from 'pg';
 import { createFences } from 'quorate/fence';
+import { createOutbox } from 'quorate/outbox';
 import { z } from 'zod';
 
 export const Tenant = z.object({ url: z.string(), paused: z.boolean() });
@@ -15,10 +16,19 @@ export function openPool(config?: PoolConfig): Pool {
 
 export async function migrate(pool: Pool): Promise<void> {
   await createFences(pool);
+  await createOutbox(pool);
   await pool.query(`
     CREATE TABLE tenants (id varchar(64) PRIMARY KEY, url varchar(2000) NOT NULL, paused boolean NOT NULL DEFAULT false);
     CREATE TABLE positions (tenant text PRIMARY KEY, position int NOT NULL);
-    CREATE TABLE messages (id bigserial PRIMARY KEY, tenant text NOT NULL, body text NOT NULL)`);
+    CREATE TABLE messages (id bigserial PRIMARY KEY, tenant text NOT NULL, body text NOT NULL);
+
+    CREATE FUNCTION publish_tenant() RETURNS trigger LANGUAGE plpgsql AS $$
+    BEGIN
+      IF TG_OP = 'DELETE' OR OLD.id <> NEW.id THEN PERFORM quorate_delete('tenants/' || OLD.id); END IF;
+      IF TG_OP <> 'DELETE' THEN PERFORM quorate_put('tenants/' || NEW.id, to_json(NEW)::text); END IF;
+      RETURN NULL;
+    END $$;
+    CREATE TRIGGER publish AFTER INSERT OR UPDATE OR DELETE ON tenants FOR EACH ROW EXECUTE FUNCTION publish_tenant()`);
 }
 
 export async function readPosition(tx: PoolClient, tenant: string): Promise<number> {
