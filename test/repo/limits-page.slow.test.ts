@@ -156,6 +156,8 @@ const expected: Record<string, () => number[]> = {
   'Stops that a job outlasts': () => [constant('recipes/queue/job-fate', 'STOPS_MAX', 'client')],
   "History that a feed's cursor retains": () => [constant('member/maintenance/auto-compaction', 'HOLD_FACTOR')],
   "Restarts that a feed's sink requests": () => [constant('recipes/feed/feed', 'SINK_RESTARTS_MAX', 'client')],
+  'Key with its value in an outbox': () => [constant('integrations/outbox/migration', 'ENTRY_BYTES_MAX', 'client')],
+  'Timing of `quorate_schedule`': () => [constant('integrations/outbox/migration', 'TIMING_BYTES_MAX', 'client')],
   'Invalid result that `once` keeps': () => [constant('recipes/data/once-record', 'KEPT_BYTES_MAX', 'client')],
 };
 

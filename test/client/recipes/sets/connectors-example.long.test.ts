@@ -102,7 +102,7 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
     await expectProgress('acme');
     const second = await startApp('second');
     await expect.poll(owners).toBe(2);
-    first.signal('SIGKILL'); // the leader
+    first.signal('SIGKILL'); // the relay
     await pool.query("DELETE FROM tenants WHERE id = 'gone'");
     await pool.query("INSERT INTO tenants VALUES ('broken', $1), ('new', $2)", [`${url}/broken`, url]);
     await expect.poll(states).toEqual(['acme running', 'broken failing', 'globex running', 'new running']);
@@ -143,7 +143,7 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
     onTestFinished(() => cp(join(example, 'webhooks.ts'), file));
     // The receiver still learns the tenant, so only the order can differ.
     const ungrouped = (await readFile(file, 'utf8'))
-      .replace('add(body, { group: tenant })', 'add(tenant + body)')
+      .replace('body, { group: tenant })', 'tenant[0] + body)')
       .replace('(deliver,', '((job) => deliver({ ...job, group: job.value[0], value: job.value.slice(1) }),');
     await writeFile(file, ungrouped);
     const { stderr } = await runFailoverTest().catch((error) => error);

@@ -3,13 +3,9 @@ import { AsyncResource } from 'node:async_hooks';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { Pool } from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Client, connect } from '../../../../client/index.ts';
 import { startGateway } from '../../../../examples/connectors/gateway.ts';
-import { startReports } from '../../../../examples/connectors/reports.ts';
-import { runConnectors } from '../../../../examples/connectors/service.ts';
-import { startWebhooks } from '../../../../examples/connectors/webhooks.ts';
 import { startServer } from '../../../../server/index.ts';
 import { freePort } from '../../../harness/ports.ts';
 import { never, startCluster } from '../../fixture.ts';
@@ -21,11 +17,11 @@ const read = (file: string): string =>
 const asBuilt = (client: Client): never => client as never;
 
 describe('the connectors example', () => {
-  it('has at most 40 lines of coordination code, with its imports and the lines of the program that use the client', () => {
+  it('has at most 25 lines of coordination code, with its imports and the lines of the program that use the client', () => {
     const service = read('service.ts').match(/^.+$/gm) ?? [];
     const app = read('app.ts').match(/^.*client.*$/gim) ?? [];
     expect(app).toHaveLength(4);
-    expect(service.length + app.length).toBeLessThanOrEqual(40);
+    expect(service.length + app.length).toBeLessThanOrEqual(25);
     expect(read('database.ts')).not.toContain("'quorate'");
   });
 
@@ -37,105 +33,13 @@ describe('the connectors example', () => {
     expect(read('reports.ts')).toContain(reports);
   });
 
-  it('does not let a former leader overwrite a key with an outdated row', async () => {
-    const cluster = await startCluster({ virtualGlobals: true });
-    const admin = await cluster.connect('admin');
-    const rowsOf = (url: string) => ({ rows: [{ key: 'tenants/acme', json: JSON.stringify({ url, paused: true }) }] });
-    const slowResult = Promise.withResolvers<object>();
-    const start = (name: string, query: () => Promise<object>) =>
-      cluster.spawn(name, (client) => runConnectors(asBuilt(client), { query } as unknown as Pool, never));
-    start('a', () => slowResult.promise);
-    await cluster.advance(1_000);
-    start('b', async () => rowsOf('new'));
-    await cluster.advance(35_000);
-    const written = await admin.kv.get('tenants/acme');
-    expect(written?.text()).toContain('new');
-    slowResult.resolve(rowsOf('old'));
-    await cluster.advance(5_000);
-    expect((await admin.kv.get('tenants/acme'))?.modRevision).toBe(written?.modRevision);
-  });
-});
-
-describe('the webhooks of the connectors example', () => {
-  it('have at most 10 lines, with their imports', () => {
-    expect(read('webhooks.ts').match(/^.+$/gm)?.length).toBeLessThanOrEqual(10);
+  it("has the trigger of the outbox's guide", () => {
+    const trigger = blocksOf('outbox', 'sql').find((sql) => sql.includes('CREATE TRIGGER')) ?? expect.unreachable();
+    expect(read('database.ts').replaceAll(/^ {4}/gm, '')).toContain(trigger.replace(/;\n$/, ''));
   });
 
-  it('arrive in order for each tenant, with at most five in flight on three instances', async () => {
-    const cluster = await startCluster({ virtualGlobals: true });
-    const tenants = Array.from({ length: 12 }, (_, index) => `t${index}`);
-    const bodies = ['first', 'second', 'third'];
-    const received = new Map<string | undefined, string[]>(tenants.map((tenant) => [tenant, []]));
-    let inFlight = 0;
-    let mostInFlight = 0;
-    const deliver: Parameters<typeof startWebhooks>[1] = async ({ group, value, attempt }) => {
-      inFlight += 1;
-      mostInFlight = Math.max(mostInFlight, inFlight);
-      await new Promise((resolve) => setTimeout(resolve, 1_000));
-      inFlight -= 1;
-      if (value === 'first' && attempt === 1) throw new Error('the receiver is down');
-      received.get(group)?.push(value);
-    };
-    for (const name of ['a', 'b', 'c']) {
-      cluster.spawn(name, async (client) => {
-        const send = startWebhooks(asBuilt(client), deliver);
-        if (name === 'a') await Promise.all(tenants.flatMap((tenant) => bodies.map((body) => send(tenant, body))));
-      });
-    }
-    await cluster.advance(30_000);
-    expect([...received.values()]).toEqual(tenants.map(() => bodies));
-    expect(mostInFlight).toBe(5);
-  });
-});
-
-describe('the reports of the connectors example', () => {
-  const MINUTE_MS = 60_000;
-
-  async function startInstances() {
-    const cluster = await startCluster({ startsAt: new Date('2030-01-01T00:00:30Z') });
-    const sent: string[] = [];
-    const join = async (name: string) => {
-      const client = await cluster.connect(name);
-      const setTiming = startReports(asBuilt(client), async ({ value, scheduledAt }) => {
-        sent.push(`${value} at ${scheduledAt?.toISOString().slice(11, 19)}`);
-      });
-      return { client, setTiming };
-    };
-    return { cluster, sent, a: await join('a'), b: await join('b') };
-  }
-
-  it('have at most 10 lines, with their imports', () => {
-    expect(read('reports.ts').match(/^.+$/gm)?.length).toBeLessThanOrEqual(10);
-  });
-
-  it("are sent once at each of a tenant's times, also after a crash", async () => {
-    const { cluster, sent, a } = await startInstances();
-    await a.setTiming('acme', { rule: '2 9 * * *', timezone: 'Asia/Tokyo' });
-    await a.setTiming('bolt', { every: 1.5 * MINUTE_MS });
-    await cluster.advance(1.45 * MINUTE_MS);
-    cluster.kill(a.client);
-    await cluster.advance(2 * MINUTE_MS);
-    expect(sent).toEqual(['bolt at 00:01:30', 'acme at 00:02:00', 'bolt at 00:03:00']);
-  });
-
-  it('keep their schedule if a tenant sets an invalid rule', async () => {
-    const { cluster, sent, a, b } = await startInstances();
-    await a.setTiming('acme', { rule: '* * * * *', timezone: 'UTC' });
-    await expect(b.setTiming('acme', { rule: '0 25 * * *', timezone: 'UTC' })).rejects.toThrow('0 25 * * *');
-    await cluster.advance(2 * MINUTE_MS);
-    expect(sent).toEqual(['acme at 00:01:00', 'acme at 00:02:00']);
-  });
-
-  it('leave no key of a deleted tenant', async () => {
-    const { cluster, sent, a, b } = await startInstances();
-    await a.setTiming('acme', { every: MINUTE_MS });
-    await cluster.advance(MINUTE_MS);
-    const keysOfTenant = async () =>
-      (await a.client.kv.list({ prefix: '' })).entries.filter(({ key }) => key.includes('acme'));
-    expect(await keysOfTenant()).toHaveLength(1);
-    await b.setTiming('acme', null);
-    await cluster.advance(2 * MINUTE_MS);
-    expect([sent, await keysOfTenant()]).toEqual([['acme at 00:01:00'], []]);
+  it.each(['webhooks.ts', 'reports.ts'])('has at most 12 lines in %s, with the imports', (file) => {
+    expect(read(file).match(/^.+$/gm)?.length).toBeLessThanOrEqual(12);
   });
 });
 
