@@ -18,7 +18,7 @@ async function pull(_url: string, position: number): Promise<string[]> {
 async function scenario(cluster: TestCluster): Promise<void> {
   const query = (sql: string) => cluster.track(() => database.query(sql));
   await query(`
-    TRUNCATE fences, quorate_outbox, tenants, positions, messages; -- each seed has a new cluster, with low tokens
+    TRUNCATE fences, quorate_outbox, tenants, positions, messages; -- each seed starts with low tokens
     INSERT INTO tenants VALUES ('acme', 'a', false), ('globex', 'g', true), ('initech', 'i', true)`);
   const pool = trackCalls(cluster, database);
   const received: Record<string, Map<string, string>> = {}; // like a real receiver, a map ignores a repeated ID
