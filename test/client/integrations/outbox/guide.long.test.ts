@@ -8,7 +8,8 @@ import { requireDatabase, useDatabase } from '../fence/databases.ts';
 import { openPool } from '../fence/postgres-register.ts';
 import { blocksOf } from '../frameworks/programs.ts';
 
-const [calls = '', trigger = '', publication = '', heldRows = '', rebind = '', ...untested] = blocksOf('outbox', 'sql');
+// The second block runs in orms.long.test.ts.
+const [calls = '', , trigger = '', publication = '', heldRows = '', rebind = '', ...untested] = blocksOf('outbox', 'sql');
 const [table = ''] = /CREATE TABLE [^']+/.exec(blocksOf('outbox', 'databases').join()) ?? [];
 
 describe.runIf(requireDatabase('postgres'))('the guide to the outbox', () => {

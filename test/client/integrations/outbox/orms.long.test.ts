@@ -1,7 +1,7 @@
 /** Uses the outbox of the packed package through Prisma, Drizzle and PgBouncer in transaction mode, without a superuser. */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -14,9 +14,10 @@ import { requireDatabase, useDatabase } from '../fence/databases.ts';
 import { codeBlock } from '../fence/orms/guide.ts';
 import { fixtureFolder, generatePrisma, INSTALL_TIMEOUT_MS, installOrms } from '../fence/orms/install.ts';
 import { openPool } from '../fence/postgres-register.ts';
-import { outputOf } from '../frameworks/programs.ts';
+import { blocksOf, outputOf } from '../frameworks/programs.ts';
 
 const LIBRARIES = ['drizzle', 'prisma'];
+const [, OWN_SCHEMA = ''] = blocksOf('outbox', 'sql');
 /** `jsonb` would change the order, the spaces and the number, and drop the repeated name. */
 const VALUE = `{"z": 1.50,  "a": "it's \\\\ $1 ü😀", "z": 2}`;
 
@@ -52,6 +53,7 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres', 'pgbouncer'
   beforeAll(async () => {
     const admin = openPool(postgres());
     for (const sql of ['CREATE ROLE app LOGIN', 'CREATE DATABASE shop OWNER app']) await admin.query(sql);
+    await admin.query(OWN_SCHEMA); // before PgBouncer opens its first session, which must get the role's search path
     await admin.end();
     pool = openPool(bouncer(), { user: 'app', database: 'shop' });
     project = await mkdtemp(join(tmpdir(), 'quorate-outbox-orms-'));
@@ -61,13 +63,15 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres', 'pgbouncer'
       const program = codeBlock('ts', name).replace(/postgres:\/\/[^']+/, url());
       await write(`${name}-setup.ts`, program.replace(/const client = .*/s, 'export { db };'));
     }
+    const config = { dialect: 'postgresql', schema: 'drizzle-setup.ts', dbCredentials: { url: url() } };
+    await write('drizzle.config.json', JSON.stringify(config));
     for (const file of ['outbox.ts', 'relay.ts', 'prisma-migrate.mjs']) {
       await copyFile(join(fixtureFolder, file), join(project, file));
     }
   }, INSTALL_TIMEOUT_MS);
   beforeEach(async () => {
     await pool.query(`
-      DROP SCHEMA public CASCADE;
+      DROP SCHEMA IF EXISTS public, quorate CASCADE;
       CREATE SCHEMA public;
       CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL);
       INSERT INTO accounts VALUES (1, 0)`);
@@ -126,8 +130,21 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres', 'pgbouncer'
     });
   });
 
-  it('installs dist/outbox.sql with Prisma Migrate', async () => {
-    await run(process.execPath, 'prisma-migrate.mjs', url(), 'node_modules/quorate/dist/outbox.sql');
-    await expectCommitToTakeEffect('prisma');
+  describe.each([
+    ['drizzle', () => run('node_modules/.bin/drizzle-kit', 'push', '--force')],
+    ['prisma', () => run(process.execPath, 'prisma-migrate.mjs', url())],
+  ])('a schema push of %s', (library, push) => {
+    it('drops an outbox in the schema of the application', async () => {
+      await act(library, 'migrate');
+      await push();
+      await expect(pool.query('TABLE quorate_outbox')).rejects.toThrow('does not exist');
+    });
+
+    it('keeps dist/outbox.sql in the schema that the guide creates', async () => {
+      const sql = await readFile(join(project, 'node_modules/quorate/dist/outbox.sql'), 'utf8');
+      await pool.query(OWN_SCHEMA.replace('-- outbox.sql goes here.', () => sql));
+      await push();
+      await expectCommitToTakeEffect(library);
+    });
   });
 });
