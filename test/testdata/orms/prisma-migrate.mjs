@@ -1,7 +1,6 @@
 /**
- * `prisma-migrate.mjs URL FILE` applies one migration with the schema engine of Prisma Migrate. Without a file, it pushes
- * `schema.prisma`. The CLI downloads a native engine from outside the npm registry, so this program uses the WebAssembly
- * build of the same version.
+ * `prisma-migrate.mjs URL FILE` applies one migration with the schema engine of Prisma Migrate. The CLI downloads a native
+ * engine from outside the npm registry, so this program uses the WebAssembly build of the same version.
  */
 import { readFileSync } from 'node:fs';
 import { PrismaPg } from '@prisma/adapter-pg';
@@ -16,12 +15,6 @@ instance.exports.__wbindgen_start();
 
 const adapter = bindMigrationAwareSqlAdapterFactory(new PrismaPg({ connectionString }));
 const engine = await bindings.SchemaEngine.new({}, () => {}, adapter);
-const filters = { externalTables: [], externalEnums: [] };
-if (file === undefined) {
-  const files = [{ path: 'schema.prisma', content: readFileSync('schema.prisma', 'utf8') }];
-  await engine.schemaPush({ force: true, schema: { files }, filters });
-  process.exit();
-}
 const migration = (path, sql) => ({
   path,
   migrationFile: { path: 'migration.sql', content: { tag: 'ok', value: sql } },
@@ -34,5 +27,5 @@ const migrationsList = {
 };
 // Prisma Migrate refuses a database that has tables but no applied migration.
 await engine.markMigrationApplied({ migrationName: '0_baseline', migrationsList });
-await engine.applyMigrations({ migrationsList, filters });
+await engine.applyMigrations({ migrationsList, filters: { externalTables: [], externalEnums: [] } });
 process.exit(); // the engine does not close its connection

@@ -63,9 +63,7 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres', 'pgbouncer'
       const program = codeBlock('ts', name).replace(/postgres:\/\/[^']+/, url());
       await write(`${name}-setup.ts`, program.replace(/const client = .*/s, 'export { db };'));
     }
-    const config = { dialect: 'postgresql', schema: 'drizzle-setup.ts', dbCredentials: { url: url() } };
-    await write('drizzle.config.json', JSON.stringify(config));
-    for (const file of ['outbox.ts', 'relay.ts', 'prisma-migrate.mjs']) {
+    for (const file of ['outbox.ts', 'relay.ts']) {
       await copyFile(join(fixtureFolder, file), join(project, file));
     }
   }, INSTALL_TIMEOUT_MS);
@@ -130,17 +128,21 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres', 'pgbouncer'
     });
   });
 
-  describe.each([
-    ['drizzle', () => run('node_modules/.bin/drizzle-kit', 'push', '--force')],
-    ['prisma', () => run(process.execPath, 'prisma-migrate.mjs', url())],
-  ])('a schema push of %s', (library, push) => {
-    it('drops an outbox in the schema of the application', async () => {
-      await act(library, 'migrate');
-      await push();
-      await expect(pool.query('TABLE quorate_outbox')).rejects.toThrow('does not exist');
+  // The schema engine of Prisma is not on npm, and its WebAssembly build cannot read a schema.
+  describe('drizzle-kit push', () => {
+    async function push(options = {}): Promise<void> {
+      const config = { dialect: 'postgresql', schema: 'drizzle-setup.ts', dbCredentials: { url: url() }, ...options };
+      await write('drizzle.config.json', JSON.stringify(config));
+      await run('node_modules/.bin/drizzle-kit', 'push', '--force');
+    }
+
+    it("breaks an outbox in the application's schema, even with a filter for its tables", async () => {
+      await act('drizzle', 'migrate');
+      await push({ tablesFilter: ['!quorate_outbox*'] });
+      await expect(act('drizzle', 'commit')).rejects.toThrow('"quorate_outbox_seq" does not exist');
     });
 
-    it('keeps dist/outbox.sql in the schema that the guide creates', async () => {
+    it.each(LIBRARIES)('keeps dist/outbox.sql in the schema of the guide, where %s finds it', async (library) => {
       const sql = await readFile(join(project, 'node_modules/quorate/dist/outbox.sql'), 'utf8');
       await pool.query(OWN_SCHEMA.replace('-- outbox.sql goes here.', () => sql));
       await push();
