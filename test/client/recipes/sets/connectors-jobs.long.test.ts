@@ -1,5 +1,4 @@
 /** Runs the webhooks and reports of examples/connectors on virtual time, with their outbox on real PostgreSQL. */
-import type { PoolClient } from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Client } from '../../../../client/index.ts';
 import { createOutbox, relayOutbox } from '../../../../client/integrations/outbox/index.ts';
@@ -22,14 +21,13 @@ describe.runIf(requireDatabase('postgres'))('the jobs of the connectors example'
     const pool = openPool(postgres());
     await pool.query('DROP SCHEMA public CASCADE; CREATE SCHEMA public');
     await createOutbox(pool);
-    const session = await pool.connect();
+    const tx = await pool.connect();
     onTestFinished(() => {
-      session.release();
+      tx.release();
       return pool.end();
     });
     const cluster = await startCluster({ virtualGlobals: true, startsAt: new Date('2030-01-01T00:00:30Z') });
     cluster.spawn('relay', (client) => relayOutbox(client, trackCalls(cluster, pool)));
-    const tx: PoolClient = session;
     return { cluster, tx };
   }
 
