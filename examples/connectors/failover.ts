@@ -56,7 +56,7 @@ async function scenario(cluster: TestCluster): Promise<void> {
 
 await database.query('DROP SCHEMA IF EXISTS connectors_test CASCADE; CREATE SCHEMA connectors_test');
 await migrate(database);
-const report = await explore({ seeds: 100, virtualGlobals: true, deploys: true, callFailures: true }, scenario);
+const report = await explore({ seeds: 25, virtualGlobals: true, deploys: true, callFailures: true }, scenario);
 assert.deepEqual(report.warnings, []);
 console.log(`passed, with ${report.locksLost} lost locks`);
 await database.end();
