@@ -8,6 +8,7 @@ import { runConnectors } from './service.ts';
 import { startWebhooks } from './webhooks.ts';
 
 const database = openPool({ options: '-c search_path=connectors_test' });
+database.setMaxListeners(0); // all instances share this pool, and a killed relay leaves its listener
 const MESSAGES = ['m1', 'm2', 'm3', 'm4', 'm5', 'm6'];
 
 async function pull(_url: string, position: number): Promise<string[]> {
@@ -56,7 +57,7 @@ async function scenario(cluster: TestCluster): Promise<void> {
 
 await database.query('DROP SCHEMA IF EXISTS connectors_test CASCADE; CREATE SCHEMA connectors_test');
 await migrate(database);
-const report = await explore({ seeds: 25, virtualGlobals: true, deploys: true, callFailures: true }, scenario);
+const report = await explore({ seeds: 100, virtualGlobals: true, deploys: true, callFailures: true }, scenario);
 assert.deepEqual(report.warnings, []);
 console.log(`passed, with ${report.locksLost} lost locks`);
 await database.end();
