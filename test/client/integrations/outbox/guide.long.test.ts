@@ -76,9 +76,10 @@ describe.runIf(requireDatabase('postgres'))('the guide to the outbox', () => {
     ['deletes the key of a row that is deleted during a publication', publication, []],
     ['would bring that key back without the lock', publication.replace(/^LOCK.*/m, ''), ['tenants/acme']],
   ])('%s', async (_title, sql, keys) => {
-    const { client, pool, begin, relay, untilCount } = await openOutbox(postgres());
+    const fixture = await openOutbox(postgres());
+    const { client, pool, relay, untilCount } = fixture;
     await pool.query(`${table}; INSERT INTO tenants VALUES ('acme', 'a'); ${trigger}`);
-    const publisher = await begin(sql.replace('COMMIT;', ''));
+    const publisher = await fixture.begin(sql.replace('COMMIT;', ''));
     const deleting = pool.query('DELETE FROM tenants');
     const hasRows = async (source: string) => (await pool.query(`SELECT FROM ${source}`)).rows.length > 0;
     const isDeletedOrBlocked = async () => !(await hasRows('tenants')) || hasRows('pg_locks WHERE NOT granted');
