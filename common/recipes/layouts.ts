@@ -20,8 +20,8 @@ export const WORK_SET_LAYOUT: KeyLayout = {
   keys: '(?:workers|owners|failures|departed)/[^/]+',
 };
 export const REGISTRY_LAYOUT: KeyLayout = { directory: 'registry/', keys: '[^/]+' };
-/** Members do not index the outboxes. They know of one only from the reports of its relay. */
-export const OUTBOX_DIRECTORY = 'outbox/';
+/** Applications have feeds that delete all keys under `outbox/`. Members know of an outbox only from the reports of its relay. */
+export const OUTBOX_DIRECTORY = 'quorate-outbox/';
 
 export const RECIPE_LAYOUTS: readonly KeyLayout[] = [
   SCHEDULE_LAYOUT,

@@ -8,7 +8,6 @@ import { runConnectors } from './service.ts';
 import { startWebhooks } from './webhooks.ts';
 
 const database = openPool({ options: '-c search_path=connectors_test' });
-database.setMaxListeners(0); // all instances share this pool, and a killed relay leaves its listener
 const MESSAGES = ['m1', 'm2', 'm3', 'm4', 'm5', 'm6'];
 
 async function pull(_url: string, position: number): Promise<string[]> {

@@ -1,4 +1,4 @@
-/** Applies rows to the cluster. The record `outbox/ID/applied` has the IDs of the last batch, 16 bytes each. */
+/** Applies rows to the cluster. The record `quorate-outbox/ID/applied` has the IDs of the last batch, 16 bytes each. */
 import { OUTBOX_DIRECTORY } from '../../../common/recipes/layouts.ts';
 import { cmp, put } from '../../api/txn.ts';
 import type { Client } from '../../client.ts';

@@ -1,8 +1,9 @@
 /**
  * Moves rows from the table to the cluster, and holds those that the cluster refuses.
  *
- * The rows of a group keep their order although they can wait in three places. The oldest are in the group's hold, the next
- * in the queue's hold, and the newest are pending. A row moves only toward the group's hold, and joins the first hold on its way.
+ * The rows of a group keep their order although they can wait in four places. The oldest are in the group's hold, the next
+ * in the queue's, then come those in the namespace's hold from before a rebind, and the newest are pending. A row moves only
+ * toward the group's hold, and joins the first hold on its way.
  */
 import { pause } from '../../calls/waiting.ts';
 import type { Clock } from '../../lib/clock.ts';
@@ -12,11 +13,14 @@ import type { HoldReporter } from './hold-reporter.ts';
 import { errorText, holdFor, type Row, rowOf } from './row.ts';
 import { type Hold, type OutboxTable, PAGE_MAX } from './table.ts';
 
+/** The pause after an empty page. */
 const POLL_MS = 100;
+/** The pause after each further empty page, unless rows are held. A lone row must take effect within 250 ms. */
+const IDLE_POLL_MS = 200;
 /** After fewer rows than this, the relay pauses briefly, because a batch has a fixed cost in both systems. */
 const SMALL_PAGE = { rows: 100, pauseMs: 10 } as const;
-/** A round of retries starts no further hold after this time, so that pending rows do not wait for it. */
-const RETRY_ROUND_MS = 50;
+/** A round of retries starts no further hold after `ms`, so that pending rows do not wait. See `dueHolds` for the minimum. */
+const RETRY_ROUND = { ms: 50, holdsMin: 2 } as const;
 /** A round without progress is followed by a pause of this many times its length. */
 const RETRY_PAUSE_FACTOR = 4;
 
@@ -47,6 +51,7 @@ export class Drain {
   async run(onStarted: () => void): Promise<never> {
     const { table, batches, reporter, clock, stopSignal } = this.#deps;
     await table.takeOver(await batches.readRecord());
+    let isIdle = false;
     for (;;) {
       stopSignal.throwIfAborted();
       const { page, hasHolds } = await table.readPending();
@@ -54,8 +59,11 @@ export class Drain {
       const hasRetried = hasHolds && clock.now() >= this.#retryAt && (await this.#retryHolds());
       await reporter.update(table, hasHolds);
       onStarted();
+      const wasIdle = isIdle;
+      isIdle = page.length === 0 && !hasHolds;
       if (hasRetried || page.length >= SMALL_PAGE.rows) continue;
-      await pause(clock, page.length === 0 ? POLL_MS : SMALL_PAGE.pauseMs, stopSignal);
+      const pollMs = wasIdle ? IDLE_POLL_MS : POLL_MS;
+      await pause(clock, page.length === 0 ? pollMs : SMALL_PAGE.pauseMs, stopSignal);
     }
   }
 
@@ -69,9 +77,9 @@ export class Drain {
     const { table, clock } = this.#deps;
     const startedAt = clock.now();
     let hasProgressed = false;
-    for (const hold of await table.dueHolds()) {
+    for (const [at, hold] of (await table.dueHolds()).entries()) {
+      if (at >= RETRY_ROUND.holdsMin && clock.now() - startedAt >= RETRY_ROUND.ms) break;
       if (await this.#retry(hold)) hasProgressed = true;
-      if (clock.now() - startedAt >= RETRY_ROUND_MS) break;
     }
     const pauseMs = Math.max(POLL_MS, RETRY_PAUSE_FACTOR * (clock.now() - startedAt));
     this.#retryAt = clock.now() + (hasProgressed ? 0 : pauseMs);
@@ -93,10 +101,9 @@ export class Drain {
     { hasHolds, from }: { readonly hasHolds: boolean; readonly from?: string },
   ): Promise<Refused | undefined> {
     const { table, batches, reporter, stopSignal } = this.#deps;
-    const holdsAhead = ({ queueHold, lane }: Row): readonly string[] => {
-      const way = [queueHold, lane].filter((name) => name !== undefined);
+    const holdsAhead = ({ way }: Row): readonly string[] => {
       if (from === undefined) return way;
-      return from === queueHold ? way.slice(1) : [];
+      return way.includes(from) ? way.slice(way.indexOf(from) + 1) : [];
     };
     const names = new Set(hasHolds ? page.flatMap(holdsAhead) : []);
     let rows = names.size === 0 ? page : await this.#passHolds(page, await table.holdsAmong(names), holdsAhead);
@@ -110,8 +117,8 @@ export class Drain {
       }
       const hold = holdFor(row, result.error);
       const error = errorText(result.error);
-      const staysInHold = from !== undefined && (hold === from || from !== row.queueHold);
-      if (staysInHold) return { row, error };
+      const hasPassedHold = row.way.includes(hold) && !holdsAhead(row).includes(hold);
+      if (hold === from || hasPassedHold) return { row, error };
       await table.hold(hold, row, error);
       reporter.logHold(hold, result.error);
       rows = await this.#passHolds(rows.slice(1), new Set([hold]), holdsAhead);
@@ -119,7 +126,7 @@ export class Drain {
     return undefined;
   }
 
-  /** Adds jobs to the holds on their way, and drops the holds that a later row replaces. Returns the rows to apply. */
+  /** Adds rows to the holds on their way, and drops the holds that a later row replaces. Returns the rows to apply. */
   async #passHolds(
     rows: readonly Row[],
     holds: ReadonlySet<string>,
@@ -130,9 +137,10 @@ export class Drain {
     const joining = new Map<string, Row[]>();
     for (const row of rows) {
       const hold = holdsAhead(row).find((name) => holds.has(name));
-      if (hold === undefined || row.overwrites) free.push(row);
+      const replaces = row.overwrites && hold === row.lane;
+      if (hold === undefined || replaces) free.push(row);
       if (hold === undefined) continue;
-      if (row.overwrites) replaced.add(hold);
+      if (replaces) replaced.add(hold);
       else joining.getOrInsert(hold, []).push(row);
     }
     if (replaced.size > 0) await this.#deps.table.dropHolds(replaced);

@@ -41,7 +41,7 @@ const ignore = (): void => undefined;
  * one of them is elected. It outlasts outages of both systems, and resolves when `signal` or `client.close` has stopped it.
  *
  * @throws INVALID_ARGUMENT if the outbox is bound to another namespace, or if the pool cannot log in or use the outbox at the
- * start. PERMISSION_DENIED if the user may not use the keys under `outbox/` and the elections under `election/outbox/`.
+ * start. PERMISSION_DENIED if the user may not use the prefixes `quorate-outbox/` and `election/quorate-outbox/`.
  * @example
  * ```ts
  * await relayOutbox(client, pool, { signal });
@@ -54,13 +54,11 @@ export async function relayOutbox(client: Client, pool: PgPool, options: RelayOp
   const { tasks } = client.workDeps;
   tasks.assertOpen();
   // A pool emits 'error' when an idle connection breaks. Without a listener, that would crash the process.
+  // All relays on the pool share one listener, so it stays when a relay ends.
   const emitter = pool as Partial<Record<'on' | 'removeListener', (event: 'error', listener: () => void) => unknown>>;
+  emitter.removeListener?.('error', ignore);
   emitter.on?.('error', ignore);
-  try {
-    await withLinkedSignal([options?.signal, tasks.stopSignal], (stop) => new Relay(client, pool).run(stop));
-  } finally {
-    emitter.removeListener?.('error', ignore);
-  }
+  await withLinkedSignal([options?.signal, tasks.stopSignal], (stop) => new Relay(client, pool).run(stop));
 }
 
 class Relay {

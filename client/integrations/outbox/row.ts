@@ -30,10 +30,12 @@ export interface Row {
   readonly dueAt: number;
   /** Whether the row's queue belongs to another namespace than the relay. */
   readonly isForeign: boolean;
-  /** The name of the hold for the row's key, group or schedule, whose rows keep their order. It is stored data. */
+  /** The name of the hold for the row's key, group, schedule or foreign namespace. It is stored data. */
   readonly lane: string | undefined;
   /** For a job: the name of the hold for its whole queue. */
   readonly queueHold: string | undefined;
+  /** The holds that the row must not overtake, from the widest to its lane. */
+  readonly way: readonly string[];
   /** Whether the row overwrites the earlier rows of its lane, as those of keys and schedules do. */
   readonly overwrites: boolean;
 }
@@ -51,9 +53,9 @@ function escaped(bytes: Buffer | string, unsafe = /[^\w.:@-]/g): string {
   return Buffer.from(bytes).toString('latin1').replaceAll(unsafe, hex);
 }
 
-function keyHold(key: Buffer): string {
+function holdName(kind: 'key' | 'namespace', key: Buffer): string {
   const digest = key.length > NAMED_KEY_BYTES_MAX ? `#${createHash('sha256').update(key).digest('hex')}` : '';
-  return `key/${escaped(key.subarray(0, NAMED_KEY_BYTES_MAX), /[^\w.:@/-]/g)}${digest}`;
+  return `${kind}/${escaped(key.subarray(0, NAMED_KEY_BYTES_MAX), /[^\w.:@/-]/g)}${digest}`;
 }
 
 /** `namespace` is that of the relay, in hex. */
@@ -62,12 +64,14 @@ export function rowOf(fields: Fields, namespace: string, now: number): Row {
   const key = Buffer.from(fields['key'] ?? '', 'base64');
   const isForeign = (fields['namespace'] ?? namespace) !== namespace;
   const queueName = `queue/${escaped(queue ?? '')}`;
+  const namespaceHold = holdName('namespace', Buffer.from(fields['namespace'] ?? namespace, 'hex'));
   let lane: string | undefined;
-  if (isForeign) lane = undefined;
-  else if (typeof queue !== 'string') lane = keyHold(key);
+  if (isForeign) lane = namespaceHold;
+  else if (typeof queue !== 'string') lane = holdName('key', key);
   else if (typeof scheduleId === 'string') lane = `${queueName}/schedule/${escaped(scheduleId)}`;
   else if (typeof group === 'string') lane = `${queueName}/group/${escaped(group)}`;
   const isJob = typeof queue === 'string' && typeof scheduleId !== 'string';
+  const queueHold = isJob && !isForeign ? queueName : undefined;
   return {
     id: String(fields['id']),
     seq: String(fields['seq']),
@@ -77,7 +81,8 @@ export function rowOf(fields: Fields, namespace: string, now: number): Row {
     dueAt: now + Number(fields['delay_ms'] ?? 0),
     isForeign,
     lane,
-    queueHold: isJob && !isForeign ? queueName : undefined,
+    queueHold,
+    way: isForeign ? [namespaceHold] : [namespaceHold, queueHold, lane].filter((name) => name !== undefined),
     overwrites: !isJob && !isForeign,
   };
 }

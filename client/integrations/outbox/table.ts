@@ -123,11 +123,16 @@ export class OutboxTable {
     );
   }
 
-  /** Holds that have made progress come first, so that many hopeless ones cannot delay a queue that drains. */
+  /**
+   * The first hold has been due for longest, so that each gets its turn. Those that have made progress follow, so that many
+   * hopeless holds cannot delay a queue that drains.
+   */
   async dueHolds(): Promise<readonly Hold[]> {
     const [holds = []] = await this.#read(`
-      SELECT name, failures::text FROM quorate_outbox_holds AS hold
-      WHERE retry_at <= now() ORDER BY hold.failures, retry_at LIMIT ${DUE_HOLDS_MAX}`);
+      SELECT name, level::text AS failures FROM generate_series(0, ${RETRY.failuresMax}) AS level, LATERAL (
+        SELECT name, retry_at FROM quorate_outbox_holds
+        WHERE failures = level AND retry_at <= now() ORDER BY retry_at LIMIT ${DUE_HOLDS_MAX}) AS due
+      ORDER BY row_number() OVER (ORDER BY retry_at) > 1, level, retry_at LIMIT ${DUE_HOLDS_MAX}`);
     return holds.map(({ name, failures }) => ({ name: String(name), failures: Number(failures) }));
   }
 

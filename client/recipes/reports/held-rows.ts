@@ -6,7 +6,7 @@ import type { Timer } from '../../lib/clock.ts';
 import type { CallbackReport, WorkReports } from './work-reports.ts';
 
 export interface RelayTerm {
-  /** Identifies the outbox, and has no slash. The relay must be allowed to write the keys under `outbox/ID/`. */
+  /** Identifies the outbox, and has no slash. The relay must be allowed to write the keys under `quorate-outbox/ID/`. */
   readonly id: string;
   /** Names the outbox to operators, such as `shop.public`. */
   readonly label: string;

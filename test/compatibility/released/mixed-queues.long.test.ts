@@ -103,7 +103,9 @@ async function useOutboxRequests(client: Client): Promise<void> {
   const fenced = client.txn().require(lock);
   await fenced.then(await queue.scheduleOp('a', EACH_SECOND, 'report')).commit();
   expect((await fenced.then(queue.unscheduleOp('a')).commit()).results).toMatchObject([{ deleted: 1 }]);
-  const outcomes = [WorkOutcome.create({ kind: 'rows-held', name: Buffer.from('outbox/a'), item: 'shop', count: 1 })];
+  const outcomes = [
+    WorkOutcome.create({ kind: 'rows-held', name: Buffer.from('quorate-outbox/a'), item: 'shop', count: 1 }),
+  ];
   await client.admin.rpc.write(REPORT_SERVICE, 'report', { outcomes });
 }
 

@@ -40,7 +40,7 @@ export function intercepted(client: Client, pool: Pool, intercept: Interceptor):
   let isRetrying = false;
   const get = client.kv.get.bind(client.kv);
   client.kv.get = (key, options) =>
-    String(key).startsWith('outbox/') ? intercept('read record', () => get(key, options)) : get(key, options);
+    String(key).startsWith('quorate-outbox/') ? intercept('read record', () => get(key, options)) : get(key, options);
   const wrap = (txn: Txn): Txn =>
     new Proxy(txn, {
       get:

@@ -34,7 +34,13 @@ describe.runIf(requireDatabase('postgres'))('the guide to the outbox', () => {
     await superuser.end();
     const { users, roles, auth } = client.admin;
     await roles.add('relay');
-    for (const prefix of ['outbox/', 'election/outbox/', 'plans/', 'queue/webhooks/', 'queue/reports/']) {
+    for (const prefix of [
+      'quorate-outbox/',
+      'election/quorate-outbox/',
+      'plans/',
+      'queue/webhooks/',
+      'queue/reports/',
+    ]) {
       await roles.grantPermission('relay', 'readwrite', { prefix: `app/${prefix}` });
     }
     for (const name of ['root', 'relay']) {

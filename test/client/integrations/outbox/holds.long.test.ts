@@ -67,7 +67,7 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
     ]);
     await expect
       .poll(findings, { interval: 500 })
-      .toMatchObject([{ subjects: [{ name: `app/outbox/postgres.${schema}` }] }]);
+      .toMatchObject([{ subjects: [{ name: `app/quorate-outbox/postgres.${schema}` }] }]);
     await pool.query(`${schedule('a', '{"every": 2000}')} SELECT quorate_unschedule('jobs', 'é')`);
     expect(await heldRows(fixture)).toEqual([]);
     expect(await Array.fromAsync(client.queue('jobs').schedules())).toMatchObject([{ every: 2_000 }, { every: 1_000 }]);
@@ -89,7 +89,7 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
     const grant = (prefix: string) =>
       root.admin.roles.grantPermission('relay', 'readwrite', { prefix: `app/${prefix}` });
     await expect(relay(limited).ended).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
-    for (const prefix of ['outbox/', 'election/outbox/', 'open']) await grant(prefix);
+    for (const prefix of ['quorate-outbox/', 'election/quorate-outbox/', 'open']) await grant(prefix);
     await pool.query(`
       SELECT quorate_put('secret', '1'), quorate_put('secret', '2'), quorate_put(repeat('long', 2000), '');
       SELECT quorate_add_job('jobs', '1', 'a'), quorate_add_job('jobs', '2', 'b'), quorate_put('open', '')`);
@@ -126,15 +126,59 @@ describe.skipIf(!requireDatabase('postgres'))('the held rows of an outbox', () =
     expect(await depthOf(client, client.queue('jobs'))).toBe(52);
   });
 
-  it('include a job for a queue of another namespace', async () => {
+  it('include the rows for another namespace, which keep their order through a rebind', async () => {
     const fixture = await openOutbox(port());
-    const other = await fixture.newClient({ namespace: 'other/' });
-    const tx = await fixture.begin();
-    for (const client of [other, fixture.client]) await outbox(tx).add(client.queue('jobs'), 1, { group: 'g' });
+    const { client, pool, newClient, begin, addJobs, relay, untilCount, consume } = fixture;
+    const other = await newClient({ namespace: 'other/' });
+    const queue = other.queue('jobs', { maxGroupDepth: 2 });
+    const tx = await begin();
+    for (const n of range(4)) await outbox(tx).add(queue, n, { group: 'g' });
+    for (const value of [1, 2]) await outbox(tx).schedule(other.queue('reports'), 'a', { every: 60_000 }, value);
+    await outbox(tx).add(client.queue('jobs'), 1, { group: 'g' });
     await tx.query('COMMIT');
+    const first = relay();
+    await untilCount(0, 'held_by IS NULL');
+    expect(await depthOf(client, queue)).toBe(1);
+    await first.stop();
+    const held = await heldRows(fixture);
+
+    await pool.query("UPDATE quorate_outbox_binding SET namespace = 'other/'");
+    await addJobs('jobs', 4, 5, "'g'");
+    await pool.query(`SELECT quorate_schedule('reports', 'a', '{"every": 60000}', '3')`);
+    relay(other);
+    await expect.poll(() => depthOf(other, queue)).toBeGreaterThan(1);
+    const runs = consume(queue);
+    await untilCount(0);
+    await expect.poll(() => depthOf(other, queue)).toBe(0);
+    expect(runs).toEqual({ g: range(6) });
+    expect(await Array.fromAsync(other.queue('reports').schedules())).toMatchObject([{ value: 3 }]);
+    expect(held).toEqual(['namespace/other/ INVALID_ARGUMENT', ...range(5).map(() => 'namespace/other/')]);
+  });
+
+  it('are retried although many other holds keep making progress', async () => {
+    const { client, pool, relay, untilCount } = await openOutbox(port());
+    await pool.query(`
+      INSERT INTO quorate_outbox_holds SELECT 'key/' || n, 0, 0, now(), '' FROM generate_series(1, 40) AS n;
+      INSERT INTO quorate_outbox_holds VALUES ('key/overdue', 0, 7, now() - interval '1 minute', '');
+      INSERT INTO quorate_outbox (kind, key, held_by) SELECT 'put', name::bytea, name FROM quorate_outbox_holds`);
+    relay();
+    await untilCount(0);
+    const { entries } = await client.kv.list({ prefix: 'key/' });
+    expect(entries.toSorted((a, b) => a.modRevision - b.modRevision)[0]?.key).toBe('key/overdue');
+  });
+
+  it('include a schedule with any malformed timing', async () => {
+    const fixture = await openOutbox(port());
+    const timings = [null, true, -1, 1e300, '', 'é\0', [], {}].flatMap((bad) => [
+      { every: bad },
+      { rule: bad, timezone: 'UTC' },
+      { rule: '* * * * *', timezone: bad },
+      { rule: '* * 1 * 1', timezone: 'UTC', dayFields: bad },
+    ]);
+    const schedules = "SELECT quorate_schedule('jobs', n::text, timing, '1') FROM unnest($1::text[]) WITH ORDINALITY";
+    await fixture.pool.query(`${schedules} AS given (timing, n)`, [timings.map((timing) => JSON.stringify(timing))]);
     fixture.relay();
-    expect(await heldRows(fixture)).toEqual([expect.stringMatching(/^row\/\w+ INVALID_ARGUMENT$/)]);
-    expect(await depthOf(fixture.client, other.queue('jobs'))).toBe(1);
+    expect(await heldRows(fixture)).toEqual(timings.map((_, at) => `queue/jobs/schedule/${at + 1} INVALID_ARGUMENT`));
   });
 
   it('do not make the work for a backlog grow with their number, also while an old snapshot blocks VACUUM', async () => {

@@ -130,22 +130,22 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres', 'pgbouncer'
 
   // The schema engine of Prisma is not on npm, and its WebAssembly build cannot read a schema.
   describe('drizzle-kit push', () => {
-    async function push(options = {}): Promise<void> {
+    async function push(options = {}): Promise<string> {
       const config = { dialect: 'postgresql', schema: 'drizzle-setup.ts', dbCredentials: { url: url() }, ...options };
       await write('drizzle.config.json', JSON.stringify(config));
-      await run('node_modules/.bin/drizzle-kit', 'push', '--force');
+      return (await run('node_modules/.bin/drizzle-kit', 'push', '--force').catch((error) => error)).stderr;
     }
 
-    it("breaks an outbox in the application's schema, even with a filter for its tables", async () => {
+    it("cannot drop the sequence of an outbox in the application's schema, which its filter does not cover", async () => {
       await act('drizzle', 'migrate');
-      await push({ tablesFilter: ['!quorate_outbox*'] });
-      await expect(act('drizzle', 'commit')).rejects.toThrow('"quorate_outbox_seq" does not exist');
+      expect(await push({ tablesFilter: ['!quorate_outbox*'] })).toContain('cannot drop sequence quorate_outbox_seq');
+      await expectCommitToTakeEffect('drizzle');
     });
 
     it.each(LIBRARIES)('keeps dist/outbox.sql in the schema of the guide, where %s finds it', async (library) => {
       const sql = await readFile(join(project, 'node_modules/quorate/dist/outbox.sql'), 'utf8');
       await pool.query(OWN_SCHEMA.replace('-- outbox.sql goes here.', () => sql));
-      await push();
+      expect(await push()).toBe('');
       await expectCommitToTakeEffect(library);
     });
   });

@@ -86,7 +86,7 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
       for (const signal of ['SIGKILL', 'SIGSTOP', 'SIGKILL', 'SIGSTOP'] as const) {
         await untilProgress();
         const { rows } = await pool.query<{ id: string }>('SELECT id FROM quorate_outbox_binding');
-        const term = async () => (await client.election(`outbox/${rows[0]?.id}`).leader())?.term ?? 0;
+        const term = async () => (await client.election(`quorate-outbox/${rows[0]?.id}`).leader())?.term ?? 0;
         const [former, formerTerm] = [active, await term()];
         former.signal(signal);
         active = await start();
@@ -105,7 +105,7 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
     const toDatabase = await proxyTo(fixture, `127.0.0.1:${port()}`);
     const pool = fixture.newPool({ port: portOf(toDatabase) }).removeAllListeners('error');
     const client = await fixture.newClient({}, toCluster.endpoint);
-    const running = fixture.relay(client, pool);
+    fixture.relay(client, pool);
     await expectOrderDuring(fixture, async (untilProgress) => {
       for (const proxy of [toCluster, toDatabase, toCluster, toDatabase]) {
         await untilProgress();
@@ -119,8 +119,6 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
         proxy.resume();
       }
     });
-    await running.stop();
-    pool.on('error', () => undefined);
   });
 
   it('resigns if PostgreSQL does not respond', async () => {
@@ -156,6 +154,16 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
     expect(await positions()).toEqual(before);
     await own.close();
     await expect(running.ended).resolves.toBeUndefined();
+  });
+
+  it('keeps its record apart from a feed under outbox/, and adds one listener to a shared pool', async () => {
+    const { client, pool, relay, untilCount } = await openOutbox(port());
+    const listeners = pool.listenerCount('error');
+    const [stopped] = range(3).map(() => relay());
+    await stopped?.stop();
+    await pool.query("SELECT quorate_put('k', '')");
+    await untilCount(0);
+    expect([await client.kv.count({ prefix: 'outbox' }), pool.listenerCount('error')]).toEqual([0, listeners + 1]);
   });
 
   it('lets all rows wait while the store is full', async () => {

@@ -135,6 +135,25 @@ describe.skipIf(!requireDatabase('postgres'))('writing to an outbox', () => {
     expect(await count('seq IS NOT NULL')).toBe(1);
   });
 
+  it('lends the privileges of its owner to no other trigger or function', async () => {
+    const { pool, newPool, schema, count } = await openOutbox(port());
+    await pool.query('CREATE FUNCTION nextval(text) RETURNS bigint RETURN -1');
+    await pool.query("SELECT quorate_put('k', '')");
+    expect.soft(await count('seq = 1')).toBe(1);
+    await pool.query(`DROP FUNCTION nextval(text); GRANT USAGE ON SCHEMA ${schema} TO PUBLIC`);
+    const before = (await pool.query('SELECT seq FROM quorate_outbox')).rows;
+    await newPool({ user: 'postgres' }).query(`
+      CREATE ROLE guest; SET ROLE guest; CREATE TEMP TABLE own (n int);
+      CREATE TRIGGER number AFTER INSERT ON own FOR EACH ROW EXECUTE FUNCTION quorate_outbox_number();
+      INSERT INTO own SELECT generate_series(1, 2)`);
+    expect((await pool.query('SELECT seq FROM quorate_outbox')).rows).toEqual(before);
+  });
+
+  it('keeps its sequence from a migration tool that drops unknown ones', async () => {
+    const { pool } = await openOutbox(port());
+    await expect(pool.query('DROP SEQUENCE quorate_outbox_seq CASCADE')).rejects.toThrow('cannot drop sequence');
+  });
+
   it('repeats its migration concurrently, without waiting for writers, and keeps that of a later release', async () => {
     const { pool, newPool, begin, count } = await openOutbox(port());
     await pool.query('CREATE SCHEMA "New; Schema"');

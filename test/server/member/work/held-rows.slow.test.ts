@@ -36,11 +36,11 @@ describe.runIf(requirePeer('quorate'))('the held rows of an outbox', () => {
       {
         code: 'outbox-held',
         level: 'warning',
-        subjects: [{ kind: 'outbox', name: 'shop/outbox/orders.public' }],
-        what: `the outbox shop/outbox/orders.public has held rows for 48s. Its relay on app cannot apply 3 rows: ${FULL}`,
+        subjects: [{ kind: 'outbox', name: 'shop/quorate-outbox/orders.public' }],
+        what: `the outbox shop/quorate-outbox/orders.public has held rows for 48s. Its relay on app cannot apply 3 rows: ${FULL}`,
       },
     ]);
-    expect(JSON.stringify(await screen('overview'))).toContain('shop/outbox/orders.public');
+    expect(JSON.stringify(await screen('overview'))).toContain('shop/quorate-outbox/orders.public');
     report.set(0);
     await clock.advance(3_000);
     expect(await findings()).toEqual([]);
