@@ -1,16 +1,10 @@
 /** `scheduleOp` and `unscheduleOp`. schedules.slow.test.ts also runs its tests of edits with `scheduleOp`. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, cmp, del, get, put } from '../../../../client/index.ts';
-import { Requests } from '../../../../client/api/requests.ts';
-import { SCHEDULES_MAX } from '../../../../common/recipes/queue-schedules.ts';
 import { queueKeys } from '../../../../common/recipes/queue.ts';
 import { startWithClients } from '../../fixture.ts';
-
-vi.mock(import('../../../../common/recipes/queue-schedules.ts'), async (original) => ({
-  ...(await original()),
-  SCHEDULES_MAX: 3 as never,
-}));
+import { beforeNextWrite } from './before-next-write.ts';
 
 const EACH_MINUTE = { every: 60_000 };
 const queueOf = (client: Client) => client.queue('reports', { value: z.string() });
@@ -20,27 +14,6 @@ const listed = (client: Client) =>
 async function start() {
   const opened = await startWithClients();
   return { ...opened, queue: queueOf(opened.client) };
-}
-
-/** Runs `change` once: after the next commit has read its schedules, and before it sends its writes. */
-function beforeNextWrite(change: () => Promise<unknown>): void {
-  const range = Reflect.get(Requests.prototype, 'range');
-  const spy = vi.spyOn(Requests.prototype, 'range').mockImplementation(function (this: Requests, ...args) {
-    const request = range.apply(this, args);
-    const [{ prefix }] = args as unknown as [{ prefix: string }];
-    // For a new schedule, the count of all schedules is the last read.
-    const isLast = (count: number): boolean => count > 0 || prefix.endsWith('/schedules/');
-    return {
-      ...request,
-      decode(reader) {
-        const result = request.decode(reader);
-        if (!isLast(result.count)) return result;
-        spy.mockRestore();
-        return change().then(() => result) as never;
-      },
-    };
-  });
-  onTestFinished(() => spy.mockRestore());
 }
 
 it('saves and deletes a key with its schedule, and keeps the positions of the results', async () => {
@@ -140,22 +113,4 @@ it('refuses a transaction that changes a schedule twice', async () => {
   for (const first of [queue.unscheduleOp('acme'), del({ prefix: 'queue/' }), same])
     await expect(client.txn().then(first, same).commit()).rejects.toMatchObject({ code: 'DUPLICATE_KEY' });
   expect(await listed(client)).toEqual(['acme: a@60']);
-});
-
-it('counts all new schedules of a transaction against the limit, also after the read', async () => {
-  const { client, other, queue } = await start();
-  const commit = async (...ids: string[]) => {
-    const ops = await Promise.all(ids.map((id) => queue.scheduleOp(id, EACH_MINUTE, '')));
-    return client
-      .txn()
-      .then(put('saved', ids.join('')), ...ops)
-      .commit();
-  };
-  const full = { code: 'QUEUE_FULL', message: expect.stringContaining(`the limit is ${SCHEDULES_MAX}`) };
-  await expect(commit('a', 'b', 'c', 'd')).rejects.toMatchObject(full);
-  beforeNextWrite(() => queueOf(other).schedule('z', EACH_MINUTE, ''));
-  await expect(commit('a', 'b', 'c')).rejects.toMatchObject(full);
-  expect(await client.kv.get('saved')).toBeNull();
-  await commit('a', 'b', 'z');
-  expect(await listed(client)).toHaveLength(SCHEDULES_MAX);
 });
