@@ -1,5 +1,5 @@
 /** `scheduleOp` and `unscheduleOp`. schedules.slow.test.ts also runs its tests of edits with `scheduleOp`. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { type Client, cmp, del, get, put } from '../../../../client/index.ts';
 import { queueKeys } from '../../../../common/recipes/queue.ts';
