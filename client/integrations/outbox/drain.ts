@@ -13,10 +13,7 @@ import type { HoldReporter } from './hold-reporter.ts';
 import { errorText, holdFor, type Row, rowOf } from './row.ts';
 import { type Hold, type OutboxTable, PAGE_MAX } from './table.ts';
 
-/** The pause after an empty page. */
 const POLL_MS = 100;
-/** The pause after each further empty page, unless rows are held. A lone row must take effect within 250 ms. */
-const IDLE_POLL_MS = 200;
 /** After fewer rows than this, the relay pauses briefly, because a batch has a fixed cost in both systems. */
 const SMALL_PAGE = { rows: 100, pauseMs: 10 } as const;
 /** A round of retries starts no further hold after `ms`, so that pending rows do not wait. See `dueHolds` for the minimum. */
@@ -51,7 +48,6 @@ export class Drain {
   async run(onStarted: () => void): Promise<never> {
     const { table, batches, reporter, clock, stopSignal } = this.#deps;
     await table.takeOver(await batches.readRecord());
-    let isIdle = false;
     for (;;) {
       stopSignal.throwIfAborted();
       const { page, hasHolds } = await table.readPending();
@@ -59,11 +55,8 @@ export class Drain {
       const hasRetried = hasHolds && clock.now() >= this.#retryAt && (await this.#retryHolds());
       await reporter.update(table, hasHolds);
       onStarted();
-      const wasIdle = isIdle;
-      isIdle = page.length === 0 && !hasHolds;
       if (hasRetried || page.length >= SMALL_PAGE.rows) continue;
-      const pollMs = wasIdle ? IDLE_POLL_MS : POLL_MS;
-      await pause(clock, page.length === 0 ? pollMs : SMALL_PAGE.pauseMs, stopSignal);
+      await pause(clock, page.length === 0 ? POLL_MS : SMALL_PAGE.pauseMs, stopSignal);
     }
   }
 
