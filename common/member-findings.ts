@@ -24,6 +24,7 @@ interface Findings {
   'low-inodes': { freeFiles: number };
   'member-joined': { name: string; isLearner: boolean };
   'member-removed': { name: string };
+  'leader-transfer': { to: string };
 }
 
 export type FindingCode = keyof Findings;
@@ -83,6 +84,11 @@ const SENTENCES: { readonly [Code in FindingCode]: Sentence<Findings[Code]> } = 
     format: ({ name }) => `${name} was removed from the cluster`,
     pattern: /^(.*) was removed from the cluster$/s,
     parse: (name) => ({ name }),
+  },
+  'leader-transfer': {
+    format: ({ to }) => `it is transferring leadership to ${to}`,
+    pattern: /: it is transferring leadership to (.*)/s,
+    parse: (to) => ({ to }),
   },
 };
 

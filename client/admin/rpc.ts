@@ -12,7 +12,7 @@ import { describeTimeout } from '../calls/timeout-errors.ts';
 import { checkOptions } from '../core/option-names.ts';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.ts';
 import { onAbort } from '../lib/on-abort.ts';
-import type { CallStatus, Connection, Stream } from '../transport/transport.ts';
+import type { CallStatus, Connection, Metadata, Stream } from '../transport/transport.ts';
 import type { Authenticator } from '../calls/authenticator.ts';
 
 /** Options of every admin call. */
@@ -50,6 +50,8 @@ export type UnaryRpc = <Name extends string, Service extends RpcService<Name>>(
 export interface AdminRpcDeps extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
   readonly connections: ConnectionManager;
   readonly usesTls?: boolean;
+  /** The header with the client's name. Writes send it, so that events can name the client. */
+  readonly identity?: Metadata;
   /** Undefined for a client without credentials. */
   readonly authenticator: Authenticator | undefined;
   /** Aborted when the client is closed. */
@@ -223,7 +225,7 @@ export class AdminRpc {
     const { path, body, signal } = call;
     this.#throwIfAborted(signal);
     return new Promise((resolve) => {
-      const metadata = this.#deps.authenticator?.metadata() ?? {};
+      const metadata = { ...this.#deps.authenticator?.metadata(), ...(call.isWrite && this.#deps.identity) };
       const cancel = connection.unary(path, body, { timeoutMs, metadata }, (status, bytes) => {
         forget();
         resolve([status, bytes]);

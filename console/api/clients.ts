@@ -60,14 +60,17 @@ async function connectionBlocks(
   locks: readonly ClientLock[],
 ): Promise<readonly Block[]> {
   const { access } = request;
-  const [leases, watches] = await Promise.all([access.leasesOf(name).catch(() => undefined), access.watches()]);
+  const [granted, renewed, watches] = await Promise.all([
+    access.searchLeases({ from: undefined, matches: (_, owner) => owner.client === name, limit: OWNED_MAX }),
+    access.leasesOf(name).catch(() => []),
+    access.watches(),
+  ]);
   const { rows, pages } = paged(
     request,
-    [...new Set([...locks.map(({ lease }) => lease), ...(leases ?? [])])].filter((lease) => lease !== 0n),
+    [...new Set([...locks.map(({ lease }) => lease), ...granted, ...renewed])].filter((lease) => lease !== 0n),
     'leases',
   );
-  const empty =
-    leases === undefined ? 'The leader did not respond.' : 'The leader has not seen the client renew a lease.';
+  const empty = 'The client has granted no lease that still exists.';
   const own = watches.map((one) => ({ ...one, streams: one.streams.filter((stream) => stream.client === name) }));
   return [
     await leaseTable(request, rows, { title: 'Leases, with its jobs, partitions and registrations', pages, empty }),
@@ -94,7 +97,8 @@ async function sessionTable(
       State: ({ connection }) => state(TONES[connection], connection),
       Session: ({ id }) => String(id),
       User: ({ user }) => (user === '' ? undefined : code(user)),
-      'Last write': ({ idleMs }) => `${coarseDuration(idleMs)} ago`,
+      'Last write': ({ idleMs, hasWritten }) =>
+        hasWritten ? `${coarseDuration(idleMs)} ago` : `none in ${coarseDuration(idleMs)}`,
     },
   });
 }

@@ -3,6 +3,7 @@ import {
   collectedMembers,
   eventGaps,
   eventText,
+  isLeaderFailure,
   type MemberView,
   type MergedEvent,
   mergeEvents,
@@ -12,7 +13,6 @@ import { clientLink, code, notice, paged, state, table } from './blocks.ts';
 import { encodeName, type View } from './request.ts';
 
 const EVENT_TONES: Readonly<Record<string, Tone>> = {
-  'leader-lost': 'warning',
   'leader-slow': 'warning',
   'election-failed': 'warning',
   'peer-lost': 'warning',
@@ -23,6 +23,7 @@ const EVENT_TONES: Readonly<Record<string, Tone>> = {
   'grant-stalled': 'warning',
   'grants-lost': 'warning',
   'items-failing': 'warning',
+  'lease-revoked': 'warning',
   'leases-expired': 'warning',
   'leases-waiting': 'warning',
   warning: 'warning',
@@ -54,7 +55,7 @@ export const events: View = async (request) => {
   return {
     title: 'Events',
     filters: [
-      { name: 'search', label: 'Search', placeholder: 'leader, alarm, a lock or a client' },
+      { name: 'search', label: 'Search', placeholder: 'leader, a lock, a lease or a client' },
       { name: 'member', label: 'Member', options: [['', 'all'], ...all.map(({ name }) => [name, name] as const)] },
     ],
     blocks: [
@@ -66,7 +67,8 @@ export const events: View = async (request) => {
         empty: 'No event matches. Each member keeps its events until it restarts.',
         columns: {
           Time: ({ wallTimeMs: at }) => ({ at }),
-          Kind: ({ kind }) => state(EVENT_TONES[kind] ?? 'neutral', kind),
+          Kind: (event) =>
+            state(isLeaderFailure(event) ? 'warning' : (EVENT_TONES[event.kind] ?? 'neutral'), event.kind),
           Event: (event) =>
             event.kind === 'items-failing' ? { text: eventText(event), isLong: true } : eventText(event),
           Lock: lockCell,

@@ -6,7 +6,7 @@ import type { ActionReply, Session, Text, ViewReply } from '../protocol.ts';
 import { code, printable } from './blocks.ts';
 import { client, clients } from './clients.ts';
 import { events } from './events.ts';
-import { prefixOf, prefixRoute } from './key-routes.ts';
+import { prefixOf } from './key-routes.ts';
 import { deleteKey, editKey, key, keys, restoreKey } from './keys.ts';
 import { lease, leases, revokeLease } from './leases.ts';
 import { forceRelease, lock, locks } from './locks.ts';
@@ -148,9 +148,9 @@ function consoleFailure(error: unknown): Failure {
 
 /** Links to the prefixes that the user may read, for a screen that was denied because it covers more. */
 function suggestionsFor(screen: string, { readable }: ConsoleAccess): readonly Text[] {
+  if (screen === 'keys' || screen === 'key') return [{ text: 'All keys that you may read', to: { screen: 'keys' } }];
   return readable.flatMap((first) => {
     const bytes = Buffer.from(first, 'latin1');
-    if (screen === 'keys') return [code(bytes, prefixRoute(bytes))];
     return NAMESPACED.includes(screen) ? [code(bytes, { screen, namespace: formatBytes(bytes) })] : [];
   });
 }

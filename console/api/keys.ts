@@ -6,6 +6,7 @@ import {
   Failure,
   formatBytes,
   formatSize,
+  ignore,
   listDir,
   readHistory,
   readRange,
@@ -61,15 +62,12 @@ export const keys: View = async (request) => {
 };
 
 async function nameBlocks(request: Request, prefix: Buffer, dirBytes: number): Promise<readonly Block[]> {
-  const page = { prefix, from: bytesOfId(request.text('from')), limit: PAGE_ROWS };
-  const { children, next } = await listDir(
-    { ...request.cluster, namespace: '' },
-    prefix.subarray(0, dirBytes),
-    true,
-    page,
-  );
+  const page = { prefix, from: bytesOfId(request.text('from')), limit: PAGE_ROWS, skipDenied: true };
+  const listing = listDir({ ...request.cluster, namespace: '' }, prefix.subarray(0, dirBytes), true, page);
+  // If the user may read nothing here, the empty table names the missing permission.
+  const { children = [], next, isRestricted } = (await listing.catch(ignore('PERMISSION_DENIED'))) ?? {};
   const rows = table({
-    title: 'Folders and keys',
+    title: isRestricted ? 'Folders and keys that you may read' : 'Folders and keys',
     rows: children,
     id: ({ path }) => encodeName(path),
     pages: pageLinks(request, next && encodeName(next)),
@@ -82,7 +80,7 @@ async function nameBlocks(request: Request, prefix: Buffer, dirBytes: number): P
       Keys: ({ keys: count }) => count,
     },
   });
-  if (children.length > 0 || prefix.length === 0) return [rows];
+  if (children.length > 0 || prefix.length === 0 || !request.access.mayRead(singleKey(prefix))) return [rows];
   const history = { text: 'Show the history of this key', to: keyRoute(prefix, 'history') };
   return [rows, notice('neutral', 'Was this key deleted?', history)];
 }

@@ -27,6 +27,7 @@ interface Lease extends LeaseFacts {
   readonly left: string | undefined;
   readonly renewedBy: Cell | undefined;
   readonly renewed: Cell | undefined;
+  readonly isRenewedByOther: boolean;
 }
 
 /** Reads leases, and omits those that have ended meanwhile. */
@@ -53,8 +54,17 @@ async function readLeases({ access, cluster }: Request, ids: readonly bigint[]):
       left: left === undefined ? undefined : duration(Number(left) * 1_000),
       renewedBy: renewal && (clientLink(renewal.client) ?? code(renewal.caller)),
       renewed: renewal && { at: Date.now() - renewal.ageMs },
+      isRenewedByOther: renewal !== undefined && (renewal.client === '' || renewal.client !== lease.owner?.client),
     };
   });
+}
+
+function clientCell({ owner }: Lease): Cell | undefined {
+  return clientLink(owner?.client ?? '') ?? undefined;
+}
+
+function userCell({ owner }: Lease): Cell | undefined {
+  return owner?.user ? code(owner.user) : undefined;
 }
 
 export async function leaseTable(
@@ -62,18 +72,21 @@ export async function leaseTable(
   ids: readonly bigint[],
   texts: Omit<TableSpec<Lease>, 'rows' | 'id' | 'columns'>,
 ): Promise<Table> {
+  const rows = await readLeases(request, ids);
   return table<Lease>({
     ...texts,
-    rows: await readLeases(request, ids),
+    rows,
     id: ({ id }) => id,
     columns: {
       Lease: ({ id }) => code(id, { screen: 'lease', lease: id }),
+      Client: clientCell,
+      ...(rows.some(userCell) && { User: userCell }),
       'Time left': ({ left }) => left,
       TTL: ({ ttlMs }) => duration(ttlMs),
       Keys: ({ keyCount }) => keyCount,
       Locks: ({ locks, hasHiddenLocks }) => (hasHiddenLocks ? `${locks.length} shown, others hidden` : locks.length),
       Renewed: ({ renewed }) => renewed,
-      'Renewed by': ({ renewedBy }) => renewedBy,
+      ...(rows.some((one) => one.isRenewedByOther) && { 'Renewed by': ({ renewedBy }: Lease) => renewedBy }),
       Actions: (one) => buttons(revokeAction(one)),
     },
   });
@@ -84,7 +97,8 @@ export const leases: View = async (request) => {
   // Only the leader could order the leases by the time left.
   const ids = await request.access.searchLeases({
     from: request.text('from') === '' ? undefined : parseLeaseId('from', request.text('from')),
-    matches: (id) => search === '' || formatId(id).includes(search),
+    matches: (id, { client, user }) =>
+      search === '' || [formatId(id), client, user].some((text) => text.toLowerCase().includes(search)),
     limit: PAGE_ROWS + 1,
   });
   const next = ids[PAGE_ROWS];
@@ -98,7 +112,7 @@ export const leases: View = async (request) => {
   });
   return {
     title: 'Leases',
-    filters: [{ name: 'search', label: 'Lease ID' }],
+    filters: [{ name: 'search', label: 'Lease ID, client or user' }],
     blocks: [list],
     refreshMs: LIST_REFRESH_MS,
   };
@@ -129,6 +143,8 @@ export const lease: View = async (request) => {
     refreshMs: LIST_REFRESH_MS,
     blocks: [
       facts({
+        Client: clientCell(found),
+        User: userCell(found),
         'Time left': found.left ?? 'unknown',
         TTL: duration(found.ttlMs),
         Renewed: found.renewed,
@@ -150,7 +166,7 @@ function revokeAction({ id, keyCount, locks, hasHiddenLocks }: Lease): Action {
     label: 'Revoke',
     args: { lease: id },
     question: `Revoke the lease ${id}?`,
-    consequence: `This deletes ${pluralize(keyCount, 'key')} and releases ${released}. The client that owns the lease may keep running until it is notified.`,
+    consequence: `This deletes ${pluralize(keyCount, 'key')} and releases ${released}. Keys and locks that are attached meanwhile end too. The client that owns the lease may keep running until it is notified.`,
   };
 }
 

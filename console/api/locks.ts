@@ -4,6 +4,7 @@ import {
   ageText,
   type Deadlock,
   deadlockText,
+  delayLeftText,
   describeClient,
   failuresText,
   findDeadlocks,
@@ -145,15 +146,22 @@ function ownerCell(holder: QueueEntry): Cell {
   return hasLease(holder) ? null : code(holder.owner);
 }
 
+function delayText(holder: QueueEntry): string {
+  const left = delayLeftText(holder);
+  return left === undefined ? 'lock-delay' : `lock-delay for ${left}`;
+}
+
 /** The lock-delay of an expiring lock also follows its normal end, which is no loss. */
 function stateCell(holder: QueueEntry): Cell {
   if (!holder.isInLockDelay) return state('good', holder.isShared ? 'shared' : 'exclusive');
-  return hasLease(holder) ? state('warning', 'lost, in lock-delay') : state('neutral', 'ended, in lock-delay');
+  return hasLease(holder)
+    ? state('warning', `lost, in ${delayText(holder)}`)
+    : state('neutral', `ended, in ${delayText(holder)}`);
 }
 
 function holdersCell([first, ...others]: readonly QueueEntry[]): Cell {
   if (first === undefined) return null;
-  if (first.isInLockDelay) return state(hasLease(first) ? 'warning' : 'neutral', 'lock-delay');
+  if (first.isInLockDelay) return state(hasLease(first) ? 'warning' : 'neutral', delayText(first));
   return others.length === 0 ? clientCell(first) : code(`${describeClient(first)} and ${others.length} more`);
 }
 
@@ -295,12 +303,14 @@ function multiLockWarning({ otherNames }: QueueEntry): string {
 }
 
 function forceAction(fullName: Buffer, holder: QueueEntry): Action {
+  const delay = duration(holder.lockDelayMs);
+  const delayWarning = delay === undefined ? '' : ` Waiters succeed it only after its lock-delay of ${delay}.`;
   return {
     name: 'force-release',
     label: 'Force release',
     args: { name: encodeName(fullName), token: String(holder.token) },
     question: `Take the lock from ${describeClient(holder)}?`,
-    consequence: `The holder may keep running until it is notified. The cluster rejects writes that are fenced with its token ${holder.token}.${multiLockWarning(holder)}`,
+    consequence: `The holder may keep running until it is notified. The cluster rejects writes that are fenced with its token ${holder.token}.${delayWarning}${multiLockWarning(holder)}`,
     typed: formatBytes(fullName),
   };
 }
@@ -310,6 +320,10 @@ export const forceRelease: Act = async (request) => {
   const token = request.number('token');
   if (token === 0) throw usageError('token must be at least 1');
   const reason = `web console, ${request.access.user ?? 'no login'}`;
-  await request.cluster.admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token), reason });
-  return { done: `The lock was taken from the holder with token ${token}.` };
+  const { admin } = request.cluster;
+  const [queue] = (await readGrantPage(admin, { name })).queues;
+  const delay = duration(queue?.granted.find((holder) => holder.token === token)?.lockDelayMs);
+  await admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token), reason });
+  const delayNote = delay === undefined ? '' : ` That started its lock-delay of ${delay}.`;
+  return { done: `The holder with token ${token} lost the lock.${delayNote}` };
 };

@@ -11,7 +11,7 @@ import {
   roleOf,
   SILENCE_MS,
 } from '../../ctl/inspect/index.ts';
-import type { Action, Diagram, Tone } from '../protocol.ts';
+import type { Action, Block, Diagram, Tone } from '../protocol.ts';
 import { buttons, code, duration, notice, paged, state, table } from './blocks.ts';
 import { findingBlocks } from './findings.ts';
 import type { Act, Request, View } from './request.ts';
@@ -47,8 +47,28 @@ export const members: View = async (request) => {
   });
   const legend = notice('neutral', 'Lag counts log entries. Times are the 99th percentile of the last minute.');
   const conflicts = findingBlocks(clusterFindings({ members: all, endpoints }));
-  return { title: 'Members', blocks: [...conflicts, diagramOf(all, lagOf), rows, legend] };
+  return { title: 'Members', blocks: [...conflicts, ...troubleNotice(all), diagramOf(all, lagOf), rows, legend] };
 };
+
+function troubleNotice(all: readonly MemberView[]): readonly Block[] {
+  const troubles = all.flatMap((member) => {
+    if (!isReachable(member)) return `${member.name} is unreachable.`;
+    if (lacksLeader(member)) return `${member.name} has no leader.`;
+    return all
+      .filter((peer) => isReachable(peer) && isLost(member, peer))
+      .map((peer) => `${member.name} cannot reach ${peer.name}.`);
+  });
+  if (troubles.length === 0) return [];
+  return [notice('warning', troubles.join(' '), { text: 'The Overview has advice', to: { screen: 'overview' } })];
+}
+
+function lacksLeader({ report }: MemberView): boolean {
+  return report !== undefined && report.leader === undefined;
+}
+
+function isLost({ report }: MemberView, { id }: MemberView): boolean {
+  return report?.peers.some((peer) => peer.id === id && (!peer.isConnected || peer.silenceMs >= SILENCE_MS)) === true;
+}
 
 function roleText(member: MemberView): string {
   if (!isReachable(member)) return 'unreachable';
@@ -57,7 +77,7 @@ function roleText(member: MemberView): string {
 
 function toneOf(member: MemberView): Tone {
   if (!isReachable(member)) return 'critical';
-  if (member.report !== undefined && member.report.leader === undefined) return 'warning';
+  if (lacksLeader(member)) return 'warning';
   return roleOf(member) === 'leader' ? 'good' : 'neutral';
 }
 
@@ -67,8 +87,6 @@ function lastSeen({ id }: MemberView, all: readonly MemberView[]): string | unde
 }
 
 function diagramOf(all: readonly MemberView[], lagOf: (member: MemberView) => number | undefined): Diagram {
-  const isLost = ({ report }: MemberView, { id }: MemberView): boolean =>
-    report?.peers.some((peer) => peer.id === id && (!peer.isConnected || peer.silenceMs >= SILENCE_MS)) === true;
   const noteOf = (member: MemberView): string => {
     const lag = lagOf(member);
     if (!isReachable(member)) return lastSeen(member, all) ?? '';

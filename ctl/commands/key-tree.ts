@@ -10,9 +10,11 @@ import { listView, rawLines } from '../output/view.ts';
 import type { Command } from './command.ts';
 import { isLocal } from './keys.ts';
 
-export const ls: Command = async ({ args, opts, cluster }) => {
+export const ls: Command = async ({ args, opts, cluster, output }) => {
   const { admin } = await cluster();
-  const { children, revision, member } = await listDir(await cluster(), dirFrom(args[0]), isLocal(opts));
+  const listing = await listDir(await cluster(), dirFrom(args[0]), isLocal(opts), { skipDenied: true });
+  const { children, revision, member, isRestricted } = listing;
+  if (isRestricted) output.note('only the keys that this user may read are listed');
   return listView({
     rows: children,
     columns: [

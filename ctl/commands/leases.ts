@@ -5,7 +5,7 @@ import { formatId } from '../../common/format.ts';
 import { delay } from './delay.ts';
 import { UNNAMED_NOTE } from '../inspect/doctor/leaks.ts';
 import { describeClient, listQueues } from '../inspect/grants.ts';
-import { parseLeaseId, readRenewals, renewalText } from '../inspect/leases.ts';
+import { parseLeaseId, readLeaseOwner, readRenewals, renewalText } from '../inspect/leases.ts';
 import { allAddresses } from '../inspect/members.ts';
 import { formatDuration } from '../core/duration.ts';
 import { Failure, toFailure, ignoreUnimplemented, usageError } from '../core/failure.ts';
@@ -58,23 +58,29 @@ export const ls: Command = async ({ cluster, output, signal }) => {
 
 export const show: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
-  const lease = await readLease(admin, parseLeaseId('LEASE', args[0] ?? ''));
+  const id = parseLeaseId('LEASE', args[0] ?? '');
+  const lease = await readLease(admin, id);
   if (lease.remainingSeconds < 0) throw noLease(lease.id);
   const addresses = await allAddresses(await cluster());
-  const [renewals, grants] = await Promise.all([
+  const [owner, renewals, grants] = await Promise.all([
+    readLeaseOwner(admin, id),
     readRenewals(admin, [lease.id], addresses),
     listQueues({ admin, namespace: '' }, false).catch(ignoreUnimplemented),
   ]);
+  const client = owner?.client || undefined;
+  const user = owner?.user || undefined;
   const renewal = renewals.get(lease.id);
   const held = (grants?.queues ?? []).filter(({ granted }) => granted.some((one) => one.lease === lease.id));
   const attempt = held.flatMap(({ granted }) => granted).find((one) => one.lease === lease.id);
   return {
-    json: { ...leaseJson(lease), renewal, grants: held.map(({ kind, name }) => ({ kind, name })) },
+    json: { ...leaseJson(lease), client, user, renewal, grants: held.map(({ kind, name }) => ({ kind, name })) },
     text: () =>
       [
         pairs([
           ['lease', lease.id],
           ['left', `${ttlText(lease.remainingSeconds)} of ${ttlText(lease.grantedSeconds)}`],
+          ['client', client],
+          ['user', user],
           ['renewed', renewalText(renewal)],
           ['who', attempt && describeClient(attempt)],
         ]),

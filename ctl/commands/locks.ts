@@ -6,6 +6,7 @@ import type { Cluster } from '../inspect/cluster.ts';
 import {
   ageText,
   attemptJson,
+  delayLeftText,
   describeClient,
   findQueues,
   hasLease,
@@ -22,6 +23,7 @@ import {
 import { allAddresses, localReadNote } from '../inspect/members.ts';
 import { readRenewals, type Renewal, renewalText } from '../inspect/leases.ts';
 import { singleKey } from '../inspect/ranges.ts';
+import { formatDuration } from '../core/duration.ts';
 import { Failure, ignoreUnimplemented, usageError } from '../core/failure.ts';
 import { type Column, grid, pairs } from '../output/grid.ts';
 import { suggest } from '../output/suggestion.ts';
@@ -128,6 +130,7 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
       ['value', holder.value.length === 0 ? undefined : formatBytes(holder.value)],
       hasLease(holder) ? ['lease', holder.lease] : ['owner', holder.owner],
       ['expires in', remainingText(holder)],
+      ['delay ends in', delayLeftText(holder)],
       ['renewed', renewalText(renewals.get(holder.lease))],
     ]),
   );
@@ -210,6 +213,9 @@ export async function forceRelease(call: Call, name: string, queues: readonly Qu
         ? [oneLine(`The other names of its multiLock were released too: ${otherNamesText(holder)}.`)]
         : []),
       'The former holder may keep running until it is notified. The cluster rejects writes fenced with its token.',
+      ...(holder.lockDelayMs === undefined
+        ? []
+        : [`Its lock-delay of ${formatDuration(holder.lockDelayMs)} has begun.`]),
       ...(now === undefined
         ? []
         : [oneLine(next === undefined ? waitText(now) : `${describeClient(next)} holds it now.`)]),

@@ -1,5 +1,6 @@
 /** Merges the event logs of the members into one history of the cluster, in which each event appears once. */
 import type { ClusterEvent } from '../../client/index.ts';
+import { parseFinding } from '../../common/member-findings.ts';
 import { formatBytes } from '../output/text.ts';
 import { isReachable, type MemberView } from './doctor/cluster-view.ts';
 import { EVENTS_MAX } from './doctor/relay.ts';
@@ -58,10 +59,16 @@ function isSame(first: MergedEvent, later: MergedEvent): boolean {
   const hasIndexes = first.logIndex > 0 && later.logIndex > 0;
   const isSameEntry = hasIndexes && first.logIndex === later.logIndex;
   if (SUMMARIES.has(first.kind)) return isSameEntry || apartMs <= SUMMARY_SKEW_MS;
-  if (hasIndexes) return isSameEntry && first.names === later.names && Buffer.compare(first.lock, later.lock) === 0;
+  // The names are not compared, because members of two releases word them differently.
+  if (hasIndexes) return isSameEntry && first.client === later.client && Buffer.compare(first.lock, later.lock) === 0;
   // The text names the term, which has one leader. A member that restarts learns of that leader much later.
   if (first.kind === 'leader-known') return true;
   return apartMs <= SKEW_MS && first.names === later.names;
+}
+
+/** Returns whether the leader failed. The event `leader-lost` also records a transfer of the leadership. */
+export function isLeaderFailure({ kind, text }: Pick<ClusterEvent, 'kind' | 'text'>): boolean {
+  return kind === 'leader-lost' && parseFinding('leader-transfer', text) === undefined;
 }
 
 /** Returns the text of an event, with the names that the user may see. */

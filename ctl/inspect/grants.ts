@@ -40,6 +40,9 @@ export interface QueueEntry {
   readonly priority: number;
   /** True if the holder has lost the lock, and this entry only blocks others until its lock-delay ends. */
   readonly isInLockDelay: boolean;
+  /** The lock-delay, and its rest while it runs. Members of release 0.11 report neither. */
+  readonly lockDelayMs?: number;
+  readonly lockDelayLeftMs?: number;
   /** The remaining time of the holder of an expiring lock. */
   readonly remainingMs?: number;
   /** The other full names of a `multiLock`. Above 16 names, only the holder of a lock that is read alone has them. */
@@ -164,6 +167,11 @@ export function remainingText({ remainingMs }: QueueEntry): string | undefined {
   return remainingMs === undefined ? undefined : formatDuration(remainingMs);
 }
 
+/** Formats the rest of a lock-delay that is running. */
+export function delayLeftText({ lockDelayLeftMs }: QueueEntry): string | undefined {
+  return lockDelayLeftMs === undefined ? undefined : formatDuration(lockDelayLeftMs);
+}
+
 /** The resolution of the ages of holders and waiters, which come from a coarse clock that the cluster replicates. */
 const STEP_MS = 10_000;
 
@@ -235,7 +243,7 @@ function isAliasOf({ attempt, names }: GrantEntry, name: Buffer): boolean {
 }
 
 function attemptFrom(entry: GrantEntry, name: Buffer): QueueEntry {
-  const { attempt, owner, metadata, value, weight, priority, mode, remainingMs } = entry;
+  const { attempt, owner, metadata, value, weight, priority, mode, remainingMs, lockDelayMs, lockDelayLeftMs } = entry;
   return {
     attempt,
     token: Number(entry.token),
@@ -248,6 +256,8 @@ function attemptFrom(entry: GrantEntry, name: Buffer): QueueEntry {
     weight,
     priority,
     isInLockDelay: entry.isBar,
+    ...(lockDelayMs !== undefined && { lockDelayMs }),
+    ...(lockDelayLeftMs !== undefined && { lockDelayLeftMs }),
     otherNames: isAliasOf(entry, name) ? [] : entry.names.filter((one) => !one.equals(name) && !isAliasOf(entry, one)),
     ...(entry.token > 0n && remainingMs !== undefined && { remainingMs }),
   };

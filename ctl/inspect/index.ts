@@ -23,10 +23,11 @@ export { collectClusterView } from './doctor/collect.ts';
 export { runChecks, summarizeMembers } from './doctor/conclusion.ts';
 export type { Finding, Subject } from './doctor/finding.ts';
 export { collectedMembers, SILENCE_MS } from './doctor/relay.ts';
-export { eventGaps, eventText, type MergedEvent, mergeEvents } from './events.ts';
+export { eventGaps, eventText, isLeaderFailure, type MergedEvent, mergeEvents } from './events.ts';
 export { type FeedInfo, feeds, feedStateText } from './feeds.ts';
 export {
   ageText,
+  delayLeftText,
   describeClient,
   hasLease,
   isExpiring,

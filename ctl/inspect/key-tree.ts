@@ -19,6 +19,8 @@ export interface Listing {
   readonly member: string;
   /** The `from` of the next page, or undefined if there are no more children. */
   readonly next: Buffer | undefined;
+  /** True if the listing has only the keys that the user may read. */
+  readonly isRestricted?: boolean;
 }
 
 /** Selects up to `limit` children that start with `prefix` and are not below `from`. Default: all children. */
@@ -26,6 +28,8 @@ export interface DirPage {
   readonly prefix?: Buffer;
   readonly from?: Buffer | undefined;
   readonly limit?: number;
+  /** Omits the keys that the user may not read. etcd and release 0.11 deny such a listing instead. */
+  readonly skipDenied?: boolean;
 }
 
 const PAGE = 1_000;
@@ -37,7 +41,7 @@ export async function listDir(
   serializable: boolean,
   page: DirPage = {},
 ): Promise<Listing> {
-  const { prefix = dir, from, limit = Infinity } = page;
+  const { prefix = dir, from, limit = Infinity, skipDenied } = page;
   const namespace = Buffer.from(cluster.namespace);
   const request = {
     prefix: Buffer.concat([namespace, prefix]),
@@ -45,16 +49,23 @@ export async function listDir(
     fromKey: Buffer.concat([namespace, from ?? prefix]),
     limit: Math.min(limit, PAGE),
     serializable,
+    skipDenied,
   };
   const answer = await cluster.admin.rpc.read(KeyspaceDefinition, 'children', request).catch(ignoreUnimplemented);
   const next = answer?.response.nextKey.length ? answer.response.nextKey.subarray(namespace.length) : undefined;
+  const isRestricted = answer?.response.isRestricted === true;
+  const isCut = next !== undefined && limit > PAGE;
   // A member lists only its current state, so a listing of several pages reads the keys at one revision instead.
-  if (answer === undefined || (next !== undefined && limit > PAGE)) return scanDir(cluster, dir, serializable, page);
+  if (answer === undefined || (isCut && !isRestricted)) return scanDir(cluster, dir, serializable, page);
   const children = answer.response.children.map(({ path, keys }) => ({
     path: path.subarray(namespace.length),
     keys: keys === 0n ? undefined : Number(keys),
   }));
-  return { children, next, revision: Number(answer.response.header?.revision ?? 0n), member: answer.endpoint };
+  const revision = Number(answer.response.header?.revision ?? 0n);
+  if (!isCut) return { children, next, revision, member: answer.endpoint, isRestricted };
+  // The user may not read the whole range, so each page has its own revision.
+  const rest = await listDir(cluster, dir, serializable, { ...page, from: next, limit: limit - children.length });
+  return { ...rest, children: [...children, ...rest.children] };
 }
 
 /** Lists a directory with Range calls, which etcd serves too. */

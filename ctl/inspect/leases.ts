@@ -1,5 +1,6 @@
 /** Parses and formats lease IDs, and finds the clients that keep leases alive. */
 import type { Admin } from '../../client/index.ts';
+import { DiagnosisDefinition, type LeaseOwner } from '../../proto/gen/quorate/v1/diagnosis.ts';
 import { formatDuration } from '../core/duration.ts';
 import { usageError } from '../core/failure.ts';
 
@@ -38,6 +39,12 @@ export async function readRenewals(
   );
   const renewals = results.find((result) => result !== undefined) ?? [];
   return new Map(renewals.map(({ lease, ageMs, caller }) => [lease, { ageMs, caller }]));
+}
+
+/** Returns the client and the user that granted a lease. Undefined without the root role, and from etcd or release 0.11. */
+export async function readLeaseOwner(admin: Admin, lease: bigint): Promise<LeaseOwner | undefined> {
+  const call = admin.rpc.read(DiagnosisDefinition, 'renewals', { leases: [lease] }, { timeout: TIMEOUT_MS });
+  return (await call.catch(() => undefined))?.response.owners[0];
 }
 
 export function renewalText(renewal: Renewal | undefined): string | undefined {

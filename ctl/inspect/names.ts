@@ -41,6 +41,7 @@ export async function fetchCompletions(
       const { children } = await listDir(cluster, Buffer.from(dir), true, {
         prefix: Buffer.from(typed),
         limit: KEYS_MAX,
+        skipDenied: true,
       });
       return children.map(({ path, keys }) => ({
         word: path.toString('utf8'),

@@ -1,4 +1,4 @@
-/** The text that identifies the client of a keepalive between members: its address and, after a tab, its name. */
+/** The text that identifies the client of a keepalive or revocation between members: its address and, after a tab, its name. */
 
 export function renewerLabel(address: string, client: string): string {
   return client === '' ? address : `${address}\t${client}`;

@@ -34,6 +34,7 @@ import {
 import { type Withdrawal, Withdrawals } from './withdrawals.ts';
 import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.ts';
 import { EXPIRING_PERIOD_MS } from '../node/propose/cluster-time.ts';
+import { CLUSTER_TIME_PERIOD_MS } from '../state/session/session-limits.ts';
 import type { RaftNode } from '../node/raft-node.ts';
 import { type MemberDeps, Requests, unwrapResult } from './requests.ts';
 
@@ -84,7 +85,7 @@ export interface QueuesReply {
 export interface ListingTime {
   /** The current time on the cluster's replicated clock, in milliseconds. */
   readonly timeMs: number;
-  /** `timeMs` plus the local time since that clock has advanced. It is precise only while an expiring lock is held. */
+  /** `timeMs` plus the local time since that clock has advanced. */
   readonly estimatedMs: number;
 }
 
@@ -100,7 +101,7 @@ export interface GrantRead {
 }
 
 export type { AwaitRequest };
-export { remainingMsOf } from '../state/model/grant-entry.ts';
+export { lockDelayLeftMsOf, remainingMsOf } from '../state/model/grant-entry.ts';
 
 /** The end of a subscription. See `SubscriptionEnd`. */
 export type NoticeReply = AwaitReply | 'lost' | 'dropped';
@@ -141,8 +142,10 @@ export class NodeGrantMember {
   }
 
   get time(): ListingTime {
-    const { timeMs } = this.#node.machine.sessions;
-    const passedMs = Math.min(Math.floor(this.#clock.now() - this.#advancedAt), EXPIRING_PERIOD_MS);
+    const { sessions, grants } = this.#node.machine;
+    const { timeMs } = sessions;
+    const periodMs = grants.hasExpiringHolders ? EXPIRING_PERIOD_MS : CLUSTER_TIME_PERIOD_MS;
+    const passedMs = Math.min(Math.floor(this.#clock.now() - this.#advancedAt), periodMs);
     return { timeMs, estimatedMs: timeMs + passedMs };
   }
 

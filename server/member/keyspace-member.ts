@@ -5,7 +5,7 @@ import { type Clock, yieldToEventLoop } from '../lib/clock.ts';
 import { QuorateError } from '../lib/quorate-error.ts';
 import type { RaftNode } from '../node/raft-node.ts';
 import type { Action } from '../state/auth/authorize.ts';
-import { KeyRights } from '../state/auth/key-rights.ts';
+import { ALL_RIGHTS, KeyRights } from '../state/auth/key-rights.ts';
 import { MEMBER, NOBODY } from '../state/model/caller.ts';
 import { exclusiveEnd, type KeyRange, prefixKeyRange, singleKeyRange } from '../state/model/key-range.ts';
 import type { Event } from '../state/model/result.ts';
@@ -26,7 +26,6 @@ export const USAGE_SLICE_VERSIONS = 4_096;
 export const USAGE_CALL_SLICES = 16;
 /** The heap of a version loaded from disk, without its key and value. */
 const LOADED_VERSION_BYTES = 300;
-const ALL_RIGHTS = new KeyRights(true, []);
 
 export interface UsageReply extends Pick<UsageScan, 'groups' | 'total' | 'nextKey'> {
   readonly header: Header;
@@ -60,16 +59,19 @@ export class KeyspaceMember {
     this.#deps = deps;
   }
 
+  /** With `skipDenied`, lists the keys that the caller may read. Otherwise the caller must be able to read all. */
   children(
-    query: ChildrenQuery,
+    query: ChildrenQuery & { readonly skipDenied?: boolean | undefined },
     consistency: Consistency,
     options: RequestOptions,
-  ): Promise<Children & { readonly header: Header }> {
+  ): Promise<Children & Pick<UsageReply, 'header' | 'isRestricted'>> {
     const { requests, node } = this.#deps;
-    return requests.read(readOf(rangeOf(query.prefix)), consistency, options, () => ({
-      header: requests.header(),
-      ...node.machine.keyIndex.children(query),
-    }));
+    const range = rangeOf(query.prefix);
+    return requests.read(query.skipDenied ? { kind: 'anyUser' } : readOf(range), consistency, options, () => {
+      const rights = this.#rightsIn(range, options);
+      const children = node.machine.keyIndex.children(query, rights);
+      return { header: requests.header(), ...children, isRestricted: !rights.mayRead(range) };
+    });
   }
 
   /** Measures a part of the keys that the caller may read. Rejects with TOO_MANY_REQUESTS at the limit of scans. */
@@ -118,10 +120,8 @@ export class KeyspaceMember {
   async #scan(query: UsageQuery, options: RequestOptions): Promise<UsageReply> {
     const { node, clock, requests } = this.#deps;
     const { machine } = node;
-    const rights = this.#rightsOf(options);
     const range = rangeOf(query.prefix);
-    if (rights.firstReadable(range.key, exclusiveEnd(range)) === undefined)
-      requests.assertAllowed(readOf(range), options);
+    const rights = this.#rightsIn(range, options);
     if (this.#scans >= USAGE_SCANS_MAX)
       throw new QuorateError('TOO_MANY_REQUESTS', `${this.#scans} scans are running, at most ${USAGE_SCANS_MAX}`);
     const scan = machine.keyIndex.openUsageScan(query, rights);
@@ -165,6 +165,14 @@ export class KeyspaceMember {
     } finally {
       pin.release();
     }
+  }
+
+  /** Returns the caller's rights. Throws PERMISSION_DENIED if they allow reading no key of `range`. */
+  #rightsIn(range: KeyRange, options: RequestOptions): KeyRights {
+    const rights = this.#rightsOf(options);
+    if (rights.firstReadable(range.key, exclusiveEnd(range)) === undefined)
+      this.#deps.requests.assertAllowed(readOf(range), options);
+    return rights;
   }
 
   #rightsOf({ caller = NOBODY }: RequestOptions): KeyRights {

@@ -122,11 +122,12 @@ export class NodeLeaseMember {
   }
 
   /**
-   * Revokes a lease. With `isForced`, the lock-delays of its holders apply.
+   * Revokes a lease. `sender` is the label of a client outside a session. The lock-delays of the holders then apply.
    * Rejects with LEASE_NOT_FOUND if the lease does not exist.
    */
-  revoke(id: bigint, options?: RequestOptions, isForced = false): Promise<LeaseRevokeReply> {
-    return this.#requests.proposeForHeader({ kind: 'leaseRevoke', id, ...(isForced && { isForced }) }, options);
+  revoke(id: bigint, options?: RequestOptions, sender?: string): Promise<LeaseRevokeReply> {
+    const forced = sender !== undefined && { isForced: true as const, sender };
+    return this.#requests.proposeForHeader({ kind: 'leaseRevoke', id, ...forced }, options);
   }
 
   /** Renews a lease. Rejects with NO_LEADER, or with TIMEOUT if the leader cannot confirm its leadership. */

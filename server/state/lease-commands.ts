@@ -15,7 +15,6 @@ import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.ts';
 import type { Store } from './mvcc/store.ts';
 import { type Refusal, refuse } from './model/refusal.ts';
 import type { Effects, Event, LeaseInfo, StateWrite } from './model/result.ts';
-import type { Owner } from '../lib/owners.ts';
 import { outageGraceOf } from '../lib/outage-grace.ts';
 
 /** etcd's maximum TTL, 9,000,000,000 seconds. */
@@ -30,12 +29,13 @@ export function grantLease(
   store: Store,
   { id, ttlMs, outageGraceMs }: LeaseGrantCommand,
   grantedIndex: number,
-  owner: Owner = '',
+  owner = 0,
+  client = '',
 ): Effects | Refusal {
   if (ttlMs > LEASE_TTL_MS_MAX) return refuse('LEASE_TTL_TOO_LARGE', `${ttlMs} ms, at most ${LEASE_TTL_MS_MAX}`);
   if (id === 0n || !Number.isSafeInteger(ttlMs) || ttlMs < 1) return refuse('INVALID_LEASE', `${id} for ${ttlMs} ms`);
   if (store.leases.get(id) !== undefined) return refuse('LEASE_EXISTS', `lease ${id}`);
-  const owned = typeof owner === 'number' ? { owner } : owner !== '' && { client: owner };
+  const owned = { ...(owner !== 0 && { owner }), ...(client !== '' && { client }) };
   const grace = outageGraceOf({ outageGraceMs });
   const lease: LeaseInfo = { id, ttlMs, remainingMs: 0, grantedIndex, ...owned, ...grace };
   store.leases.set(lease);
@@ -48,7 +48,8 @@ export function revokeLease(
   timeMs: number,
   prepared?: PreparedKeys,
 ): Effects | Refusal {
-  if (store.leases.get(id) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${id}`);
+  const revokedLease = store.leases.get(id);
+  if (revokedLease === undefined) return refuse('LEASE_NOT_FOUND', `lease ${id}`);
   const { events, writes } = endKeys(store, id, 'leaseRevoked', prepared);
   const grants = store.grants.endLeases([id], isForced === true ? 'forced' : 'leaseRevoked', timeMs);
   store.leases.remove(id);
@@ -58,6 +59,7 @@ export function revokeLease(
     writes: [...writes, { kind: 'deleteLease', id }, ...grants.writes],
     grantNames: grants.names,
     lostGrants: grants.lost,
+    revokedLease,
   };
 }
 

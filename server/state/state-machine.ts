@@ -277,7 +277,7 @@ export class StateMachine {
       case 'changeAlarm':
         return this.#applyAlarmChange(command);
       case 'leaseGrant':
-        return this.#fromEffects(grantLease(this.#store, command, entryIndex, this.userIdOf(caller) || client));
+        return this.#fromEffects(grantLease(this.#store, command, entryIndex, this.userIdOf(caller), client));
       case 'leaseRevoke':
         return this.#fromEffects(revokeLease(this.#store, command, this.#sessions.timeMs, this.#prepared(command)));
       case 'leaseExpire':
@@ -522,10 +522,10 @@ export class StateMachine {
     if (admission.kind === 'refused') return { ...this.#refused(admission.refusal), writes: admission.writes };
     if (admission.kind === 'known') return this.#replay(admission);
     const applied = this.#applyOfSession(command, entryIndex, caller, stamp.session);
-    const { outcome, revision, events, writes, grantNames, lostGrants } = applied;
+    const { outcome, revision, events, writes, grantNames, lostGrants, revokedLease } = applied;
     assert(isSessionOutcome(outcome), 'session write has an unexpected result kind', { kind: command.kind });
     const kept = this.#sessions.keep(stamp, outcome, revision);
-    return { outcome, revision, events, writes: [...writes, kept], grantNames, lostGrants };
+    return { outcome, revision, events, writes: [...writes, kept], grantNames, lostGrants, revokedLease };
   }
 
   /** Returns the caller's user ID, or 0 if the caller is not a user or authentication is disabled. */
@@ -553,7 +553,8 @@ export class StateMachine {
     return 'ok' in effects ? this.#refused(effects) : this.#applied(effects.result, effects);
   }
 
-  #applied(result: CommandResult, { events, writes, grantNames = [], lostGrants }: Omit<Effects, 'result'>): Applied {
+  #applied(result: CommandResult, effects: Omit<Effects, 'result'>): Applied {
+    const { events, writes, grantNames = [], lostGrants, revokedLease } = effects;
     const changedNames = grantNames.length === 0 ? undefined : grantNames;
     return {
       outcome: { ok: true, result },
@@ -562,6 +563,7 @@ export class StateMachine {
       writes,
       grantNames: changedNames,
       lostGrants,
+      revokedLease,
     };
   }
 

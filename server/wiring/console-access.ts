@@ -16,6 +16,7 @@ import type { Logger } from '../lib/logger.ts';
 import { messageOf, QuorateError } from '../lib/quorate-error.ts';
 import type { AuthMember } from '../member/auth/auth-member.ts';
 import { type Diagnosis, RENEWALS_MAX } from '../member/diagnosis/diagnosis.ts';
+import { leaseOwner } from '../member/diagnosis/lease-owners.ts';
 import type { KvMember } from '../member/kv-member.ts';
 import { outcomeToError } from '../member/requests.ts';
 import type { SessionMember } from '../member/session-member.ts';
@@ -33,8 +34,15 @@ import { explained } from '../state/auth/denial.ts';
 import { authorizeAtEntry } from '../state/auth/entry-rules.ts';
 import type { Caller } from '../state/model/caller.ts';
 import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.ts';
-import { leasesRenewedBy, locksOfClient, mayReadLock, searchLeases, searchLocks } from './console-search.ts';
-import { clientOfSession } from '../../common/client-name.ts';
+import {
+  isRootOrOwner,
+  leasesRenewedBy,
+  locksOfClient,
+  mayReadLock,
+  searchLeases,
+  searchLocks,
+} from './console-search.ts';
+import { CLIENT_NAME_HEADER, clientOfSession, encodeClientName } from '../../common/client-name.ts';
 import * as layouts from '../../common/recipes/layouts.ts';
 
 export interface ConsoleSources {
@@ -58,6 +66,8 @@ const ADMINISTER = { kind: 'administer' } as const;
 const WATCH_STREAMS_MAX = 200;
 const CATCH_UP_MS = 3_000;
 const READABLE_MAX = 20;
+/** Names the console in the events that its actions cause. */
+const IDENTITY = { [CLIENT_NAME_HEADER]: encodeClientName('web console') };
 
 /** Does the part of a console's request that only this member can do. The member that serves the console has authorized it. */
 export async function performTask(sources: ConsoleSources, task: DelegatedTask): Promise<DelegateReply> {
@@ -209,7 +219,8 @@ function assertAllowed({ machine }: RaftNode, caller: Caller, action: Action): v
 function onBehalfOf(inProcess: InProcessTransport, metadata: Record<string, string>, from: Socket): InProcessTransport {
   return {
     unary(method, request, { timeoutMs }, done) {
-      const cancel = inProcess.unary(method, request, { timeoutMs, metadata, from }, (status, response) => {
+      const options = { timeoutMs, metadata: { ...metadata, ...IDENTITY }, from };
+      const cancel = inProcess.unary(method, request, options, (status, response) => {
         // The response counts against the member's memory limit until the call is canceled.
         cancel();
         done(status, response);
@@ -236,6 +247,7 @@ function leaseFacts(node: RaftNode, caller: Caller, id: bigint): LeaseFacts | un
   const names = machine.grants.namesOnLease(id);
   const readable = names.filter((name) => mayReadLock(machine, caller, name));
   return {
+    owner: isRootOrOwner(machine, caller, id) ? leaseOwner(machine, lease) : undefined,
     ttlMs: lease.ttlMs,
     keyCount: machine.leases.keyCount(id),
     locks: withoutAliases(machine, id, readable),
@@ -250,12 +262,13 @@ function leaseFacts(node: RaftNode, caller: Caller, id: bigint): LeaseFacts | un
 function openSessions({ machine }: RaftNode, from: number, limit: number, client?: string): readonly SessionFacts[] {
   const { sessions, auth } = machine;
   const found: SessionFacts[] = [];
-  for (const { info } of sessions.all()) {
+  for (const { info, lastWrite } of sessions.all()) {
     if (found.length === limit) break;
-    const { id, user, settled, contactMs } = info;
+    const { id, user, settled } = info;
     const clientName = clientOfSession(info.clientName);
     if (id < from || settled === SETTLED_WHEN_CLOSED || (client ?? clientName) !== clientName) continue;
-    found.push({ id, clientName, user: auth.userWithId(user)?.name ?? '', idleMs: sessions.timeMs - contactMs });
+    const idle = { idleMs: sessions.timeMs - lastWrite.timeMs, hasWritten: lastWrite.isKnown };
+    found.push({ id, clientName, user: auth.userWithId(user)?.name ?? '', ...idle });
   }
   return found;
 }

@@ -10,6 +10,7 @@ import { countLeading } from '../lib/binary-search.ts';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.ts';
 import type { Clock } from '../lib/clock.ts';
 import { parseRenewerLabel } from '../lib/renewer-label.ts';
+import { leaseOwner } from '../member/diagnosis/lease-owners.ts';
 import { lockNames, visitInSlices } from '../member/sliced-scan.ts';
 import type { RaftNode } from '../node/raft-node.ts';
 import type { Caller } from '../state/model/caller.ts';
@@ -23,6 +24,11 @@ export interface SearchDeps {
 
 export function mayReadLock(machine: StateMachine, caller: Caller, key: ByteString): boolean {
   return machine.authorize(caller, { kind: 'readGrants', key, rangeEnd: '' }) === undefined;
+}
+
+export function isRootOrOwner(machine: StateMachine, caller: Caller, lease: bigint): boolean {
+  if (machine.authorize(caller, { kind: 'administer' }) === undefined) return true;
+  return machine.auth.userWithId(machine.leases.get(lease)?.owner ?? 0)?.login === caller;
 }
 
 export async function searchLocks(
@@ -74,14 +80,13 @@ export async function searchLeases(
   const found: bigint[] = [];
   const isListed = (id: bigint): boolean => {
     const { machine } = node;
-    if (machine.authorize(caller, { kind: 'administer' }) === undefined) return true;
-    const isOwn = machine.auth.userWithId(machine.leases.get(id)?.owner ?? 0)?.login === caller;
-    return isOwn && machine.authorize(caller, { kind: 'readLease', id }) === undefined;
+    return isRootOrOwner(machine, caller, id) && machine.authorize(caller, { kind: 'readLease', id }) === undefined;
   };
   let highest: bigint | undefined;
-  await visitInSlices(clock, node.machine.leases.all(), ({ id }) => {
+  await visitInSlices(clock, node.machine.leases.all(), (lease) => {
+    const { id } = lease;
     if ((highest !== undefined && id >= highest) || (from !== undefined && id < from)) return true;
-    if (!matches(id) || !isListed(id)) return true;
+    if (!matches(id, leaseOwner(node.machine, lease)) || !isListed(id)) return true;
     const place = countLeading(found.length, (at) => (found[at] ?? id) < id);
     // A lease that is revoked and granted again between two slices is visited twice.
     if (found[place] !== id) found.splice(place, 0, id);

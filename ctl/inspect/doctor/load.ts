@@ -1,5 +1,6 @@
 /** Performance checks: slow disks, blocked event loops, slow links, lagging followers and frequent elections. */
 import type { PeerReport, Timings } from '../../../client/index.ts';
+import { isLeaderFailure } from '../events.ts';
 import { pluralize } from '../../output/text.ts';
 import { timesText } from '../../probe/times.ts';
 import { type Finding, memberSubjects, shortName } from './finding.ts';
@@ -140,7 +141,7 @@ function slowLeader({ name, events }: MemberView, collectedAt: number): Finding 
 /** Reports frequent leader loss, using the event log of the member that saw the most losses in the last hour. */
 function elections(members: readonly MemberView[], collectedAt: number): Finding | undefined {
   const recent = members.map(({ events }) => events.filter(({ wallTimeMs }) => wallTimeMs > collectedAt - HOUR_MS));
-  const lost = recent.map((events) => events.filter(({ kind }) => kind === 'leader-lost'));
+  const lost = recent.map((events) => events.filter(isLeaderFailure));
   const most = lost.toSorted((a, b) => b.length - a.length)[0] ?? [];
   const last = most.at(-1);
   if (most.length < ELECTIONS_MAX || last === undefined) return undefined;

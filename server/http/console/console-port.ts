@@ -4,6 +4,7 @@
  */
 import type { ByteString } from '../../lib/bytes.ts';
 import type { Renewal } from '../../member/diagnosis/diagnosis.ts';
+import type { LeaseOwner } from '../../member/diagnosis/lease-owners.ts';
 import type { LoadPeriod } from '../../member/diagnosis/load-history.ts';
 import type { InProcessTransport } from '../../rpc/call/in-process.ts';
 
@@ -85,7 +86,7 @@ export interface LockSearch {
 
 export interface LeaseSearch {
   readonly from: bigint | undefined;
-  readonly matches: (id: bigint) => boolean;
+  readonly matches: (id: bigint, owner: LeaseOwner) => boolean;
   readonly limit: number;
 }
 
@@ -110,6 +111,8 @@ export interface ClientLock {
 }
 
 export interface LeaseFacts {
+  /** Undefined unless the user has the root role or owns the lease. */
+  readonly owner: LeaseOwner | undefined;
   readonly ttlMs: number;
   readonly keyCount: number;
   /** The locks that the lease holds or awaits, and that the user may read. */
@@ -124,8 +127,10 @@ export interface SessionFacts {
   readonly clientName: string;
   /** Empty if no authenticated user owns the session. */
   readonly user: string;
-  /** The time since the session's last write, with a resolution of ten seconds. */
+  /** How long the session has sent only keepalives, as far as this member knows. The resolution is ten seconds. */
   readonly idleMs: number;
+  /** Whether a write began that time. Otherwise the session was opened then, or this member loaded its state. */
+  readonly hasWritten: boolean;
 }
 
 /** `unknown` means that no member that responded has the client's connection, but another member may have it. */

@@ -3,9 +3,9 @@ import type { ByteString } from '../../lib/bytes.ts';
 import { type Clock, wallTimeOf } from '../../lib/clock.ts';
 import { groupOf, keepRare } from '../../stats/lock-groups.ts';
 
-/** The limit of all events except those about lost locks and failing items. */
+/** The limit of all events except those about lost locks, revoked leases and failing items. */
 export const EVENTS_MAX = 1_000;
-/** Events about lost locks have their own limit, because clients can cause any number of them. */
+/** Events about lost locks and revoked leases have their own limit, because clients can cause any number of them. */
 export const LOCK_EVENTS_MAX = 200;
 /** Events about failing items have a lower one, because each names many items. */
 export const ITEM_EVENTS_MAX = 100;
@@ -32,6 +32,7 @@ export type EventKind =
   | 'grant-stalled'
   | 'grants-lost'
   | 'items-failing'
+  | 'lease-revoked'
   | 'leases-expired'
   | 'leases-waiting'
   | 'history-compacted'
@@ -94,7 +95,8 @@ export class ClusterEvents {
     const allNames = [names, user && `by ${JSON.stringify(user)}`].filter((part) => part !== '').join(', ');
     const details = { names: allNames, lock, client, user, logIndex, ...(subject !== undefined && { subject, item }) };
     const event = { number: this.#lastNumber, at: this.#clock.now(), kind, text, ...details };
-    if (kind.startsWith('grant')) this.#lockEvents = withEvent(this.#lockEvents, event, LOCK_EVENTS_MAX);
+    if (kind.startsWith('grant') || kind === 'lease-revoked')
+      this.#lockEvents = withEvent(this.#lockEvents, event, LOCK_EVENTS_MAX);
     else if (kind === 'items-failing') this.#itemEvents = withEvent(this.#itemEvents, event, ITEM_EVENTS_MAX);
     else if (this.#events.push(event) > EVENTS_MAX) this.#events.shift();
   }

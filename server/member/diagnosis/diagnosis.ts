@@ -8,6 +8,7 @@ import type { Caller } from '../../state/model/caller.ts';
 import type { SpaceUse } from '../maintenance/space-warnings.ts';
 import type { Header, RequestOptions } from '../member.ts';
 import type { ClusterEvent, EventNames } from './cluster-events.ts';
+import type { LeaseOwner } from './lease-owners.ts';
 import type { LoadPeriod } from './load-history.ts';
 import type { SlowRequest } from './slow-requests.ts';
 import type { ClientLoad } from './client-activity.ts';
@@ -125,6 +126,8 @@ export interface Diagnosis {
   loadHistory(): readonly LoadPeriod[];
   /** Returns each lease's last renewal, known only on the leader. Throws INVALID_LEASE above RENEWALS_MAX leases. */
   renewals(leases: readonly bigint[]): { readonly isLeader: boolean; readonly renewals: readonly Renewal[] };
+  /** Returns the owners of those `leases` that exist. */
+  leaseOwners(leases: readonly bigint[]): readonly (LeaseOwner & { readonly lease: bigint })[];
   /** Returns the leases of the owner with this label. It is a linearizable read, so it needs a leader. */
   ownedLeases(owner: string, idsOnly: boolean, options: RequestOptions): Promise<OwnedLeases>;
   /** Returns whether `caller` is an administrator. It uses local state, because there may be no leader. */

@@ -68,7 +68,7 @@ export class Elections {
 
   sent(to: NodeId, message: Message): void {
     if (message.type === 'heartbeat') this.#deps.contacts.requestSent(to);
-    else if (message.type === 'timeoutNow') this.#cause = `it is transferring leadership to ${this.#deps.nameOf(to)}`;
+    else if (message.type === 'timeoutNow') this.#transferring(this.#deps.nameOf(to));
     else if (message.type === 'voteRequest') {
       // Sending a vote request means that this member has lost its leader. Log that event now, so that it precedes the
       // election's event: the Raft node reports the loss only later.
@@ -81,9 +81,9 @@ export class Elections {
   received(from: NodeId, message: Message): void {
     // Record the leader's last message here, because `peerStats` loses that time if the leader is removed.
     if (from === this.#leader) this.#lastLeaderContactAt = this.#deps.clock.now();
-    if (message.type === 'timeoutNow') this.#cause = 'it is transferring leadership to this member';
+    if (message.type === 'timeoutNow') this.#transferring('this member');
     else if (message.type === 'voteRequest' && message.transfer) {
-      this.#cause = `it is transferring leadership to ${this.#deps.nameOf(from)}`;
+      this.#transferring(this.#deps.nameOf(from));
     } else if (message.type === 'voteResponse') {
       const { isPre, votes } = this.#round ?? {};
       if (isPre === message.pre && votes?.has(from) === true) {
@@ -102,6 +102,10 @@ export class Elections {
     const silenceMs = this.leaderSilenceMs;
     if (node.leader !== 0n || silenceMs < 2 * electionMs) return undefined;
     return formatFinding('no-leader', { duration: durationText(silenceMs), obstacle: this.#obstacle() });
+  }
+
+  #transferring(to: string): void {
+    this.#cause = formatFinding('leader-transfer', { to });
   }
 
   #obstacle(): string {

@@ -16,6 +16,7 @@ import type { CatchUp } from './catch-up.ts';
 import type { ClusterEvents, EventOrigin } from './cluster-events.ts';
 import type { Contact, Contacts } from './contacts.ts';
 import { durationText, nameIn } from './format.ts';
+import { revocationNames } from './lease-owners.ts';
 import { lossCause } from './loss-cause.ts';
 import { type LostHolder, LostLocks } from './lost-locks.ts';
 
@@ -208,7 +209,8 @@ export class EventRecorder extends PeriodicTask {
     this.#memberOrigins.clear();
   }
 
-  #applied(command: Command, applied: Applied, { caller, stamp, index: logIndex }: CommandOrigin): void {
+  #applied(command: Command, applied: Applied, source: CommandOrigin): void {
+    const { caller, stamp, index: logIndex } = source;
     const { node, events, nameOf, catchUp } = this.#deps;
     const { outcome, writes, isReplay, lostGrants } = applied;
     if (!outcome.ok || isReplay === true) return;
@@ -217,6 +219,9 @@ export class EventRecorder extends PeriodicTask {
     const origin = { logIndex, user: node.machine.auth.userOf(caller)?.name ?? '' };
     if (command.kind === 'changeMember') this.#memberOrigins.set(command.id, origin);
     if (catchUp.isLate(logIndex)) return;
+    const revoked =
+      command.kind === 'leaseRevoke' ? revocationNames(node.machine, command, applied, source) : undefined;
+    if (revoked !== undefined) events.add('lease-revoked', 'a lease was revoked', { ...origin, names: revoked });
     const cause = lossCause(command, applied, stamp);
     if (cause !== undefined && lostGrants !== undefined)
       this.#lostLocks.add(lostGrants, isAcquire ? 'stolen' : cause, origin);

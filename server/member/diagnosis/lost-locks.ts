@@ -2,6 +2,7 @@
  * Reports the locks, permits and leaderships that ended without a release, as events and log lines. Losses beyond a
  * rate limit are only counted. Similar names share a limit, so a rare lock is named even during a storm of others.
  */
+import { formatId } from '../../../common/format.ts';
 import { isRestAlias } from '../../../common/lock-names.ts';
 import { type ByteString, bytesFrom } from '../../lib/bytes.ts';
 import type { Clock } from '../../lib/clock.ts';
@@ -24,6 +25,8 @@ type Cause = LossCause | 'stolen' | 'stalled';
 /** For a stalled job, partition or item, the name is that of the queue or set, and `subject` is its kind. */
 export interface LostHolder extends Pick<GrantEntry, 'attempt' | 'names' | 'metadata' | 'token'> {
   readonly subject?: string;
+  /** Absent or 0n if the holder has no lease, or if the lease is unknown. */
+  readonly lease?: bigint;
   /** Names a part of a set, such as `partition 7`. */
   readonly item?: string;
 }
@@ -118,10 +121,17 @@ export class LostLocks {
     return true;
   }
 
-  #report(lock: ByteString, { metadata, token, subject, item }: LostHolder, cause: Cause, origin: EventOrigin): void {
+  #report(lock: ByteString, holder: LostHolder, cause: Cause, origin: EventOrigin): void {
+    const { metadata, token, lease = 0n, subject, item } = holder;
     const { events, logger } = this.#deps;
     const [name, client] = [shown(lock), shown(metadata)];
-    const parts = [JSON.stringify(name), item, `token ${token}`, client && `client ${JSON.stringify(client)}`];
+    const parts = [
+      JSON.stringify(name),
+      item,
+      `token ${token}`,
+      client && `client ${JSON.stringify(client)}`,
+      lease !== 0n && `lease ${formatId(lease)}`,
+    ];
     const names = parts.filter(Boolean).join(', ');
     const details = { ...origin, names, lock, client, subject, item };
     events.add(`grant-${cause === 'stolen' ? 'forced' : cause}`, TEXTS[cause], details);

@@ -29,6 +29,7 @@ import {
 } from './diagnosis.ts';
 import { Elections } from './elections.ts';
 import { LeaderlessLog } from './leaderless-log.ts';
+import { leaseOwner } from './lease-owners.ts';
 import type { LostHolder } from './lost-locks.ts';
 import { LoadHistory, type LoadPeriod } from './load-history.ts';
 import type { TransportTap } from './transport-tap.ts';
@@ -257,6 +258,13 @@ export class NodeDiagnosis implements Diagnosis {
       return renewedAt === undefined ? [] : [{ lease, ageMs: now - renewedAt, ...parseRenewerLabel(renewedBy) }];
     });
     return { isLeader: node.core.role === 'leader', renewals };
+  }
+
+  leaseOwners(leases: readonly bigint[]): ReturnType<Diagnosis['leaseOwners']> {
+    const { machine } = this.#deps.node;
+    return leases
+      .flatMap((id) => machine.leases.get(id) ?? [])
+      .map((lease) => ({ lease: lease.id, ...leaseOwner(machine, lease) }));
   }
 
   ownedLeases(owner: string, idsOnly: boolean, options: RequestOptions): Promise<OwnedLeases> {

@@ -249,11 +249,12 @@ function expiredFromWire(lease: wire.LeaseGranted): ExpiredLease {
   return { ...grantedFromWire(lease), ...(silentMs !== undefined && { silentMs }) };
 }
 
-function revokeToWire({ id, isForced, isLost, wasBlocked, isCanceled }: LeaseRevokeCommand): wire.LeaseRevokeCommand {
-  return { id, isForced: isForced === true, isLost, wasBlocked, isCanceled };
+function revokeToWire(command: LeaseRevokeCommand): wire.LeaseRevokeCommand {
+  const { id, isForced, isLost, wasBlocked, isCanceled, sender } = command;
+  return { id, isForced: isForced === true, isLost, wasBlocked, isCanceled, sender };
 }
 
-function revokeFromWire({ id, isForced, isLost, wasBlocked, isCanceled }: wire.LeaseRevokeCommand): Command {
+function revokeFromWire({ id, isForced, isLost, wasBlocked, isCanceled, sender }: wire.LeaseRevokeCommand): Command {
   return {
     kind: 'leaseRevoke',
     id,
@@ -261,5 +262,6 @@ function revokeFromWire({ id, isForced, isLost, wasBlocked, isCanceled }: wire.L
     ...(isLost && { isLost }),
     ...(wasBlocked && { wasBlocked }),
     ...(isCanceled && { isCanceled }),
+    ...(sender !== undefined && { sender }),
   };
 }

@@ -59,6 +59,7 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = 
         header: headerToWire(diagnosis.header()),
         isLeader,
         renewals: items.map((renewal) => ({ ...renewal, ageMs: wholeMs(renewal.ageMs) })),
+        owners: [...diagnosis.leaseOwners(leases)],
       };
     },
     { bytesPerPackedByte: RENEWAL_BYTES },

@@ -57,6 +57,7 @@ async function serveChildren(member: KeyspaceMember, request: ChildrenRequest, c
     dirBytes: Math.min(request.directoryBytes, request.prefix.length),
     fromKey: byteStringFrom(request.fromKey),
     limit: rowsOf(request.limit),
+    skipDenied: request.skipDenied,
   };
   const reply = await member.children(query, consistencyOf(request), context.options);
   context.reserve(reply.children.reduce((bytes, { path }) => bytes + ROW_BYTES + path.length, 0));
@@ -64,6 +65,7 @@ async function serveChildren(member: KeyspaceMember, request: ChildrenRequest, c
     header: headerToWire(reply.header),
     children: reply.children.map(({ path, keys }) => ({ path: bytesFrom(path), keys: BigInt(keys) })),
     nextKey: bytesFrom(reply.next ?? ''),
+    isRestricted: reply.isRestricted || undefined,
   });
 }
 

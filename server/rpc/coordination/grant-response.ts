@@ -19,6 +19,7 @@ import {
   type QueueReply,
   type QueuesReply,
   type RankedReply,
+  lockDelayLeftMsOf,
   remainingMsOf,
 } from '../../member/grant-member.ts';
 import type { Header } from '../../member/member.ts';
@@ -133,5 +134,7 @@ function entryToWire(entry: GrantEntry, { timeMs, estimatedMs }: ListingTime): W
     ageMs: BigInt(Math.max(0, timeMs - (entry.token > 0 ? entry.grantedMs : entry.cameMs))),
     isBar: entry.barsUntilMs > 0,
     remainingMs: remainingMsOf(entry, estimatedMs),
+    lockDelayMs: entry.lockDelayMs || undefined,
+    lockDelayLeftMs: lockDelayLeftMsOf(entry, estimatedMs),
   };
 }

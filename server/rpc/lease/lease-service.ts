@@ -1,6 +1,7 @@
 /** The gRPC service etcdserverpb.Lease. Converts requests and passes them to the member; the leader tracks expiry. */
 import { LeaseDefinition, LeaseTimeToLiveResponse } from '../../../proto/gen/etcd/lease.ts';
 import { bytesFrom } from '../../lib/bytes.ts';
+import { renewerLabel } from '../../lib/renewer-label.ts';
 import type { LeaseGrantReply, LeaseMember, LeaseTimeToLiveReply } from '../../member/lease-member.ts';
 import { headerOnly, headerToWire } from '../kv/kv-response.ts';
 import { KeepAliveStream } from './keep-alive-stream.ts';
@@ -23,9 +24,10 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, deps: LeaseD
     leaseGrantToWire(await leases.grant({ id: ID, ttl: TTL, outageGraceMs }, options)),
   );
 
-  calls.serve(LeaseDefinition, leaseRevoke, async ({ ID }, { options }) => {
+  calls.serve(LeaseDefinition, leaseRevoke, async ({ ID }, { options, credentials }) => {
+    const sender = renewerLabel(credentials.address(), credentials.clientName?.() ?? '');
     // The SDK revokes its own leases in its session, so this call comes from outside the process of a lock's holder.
-    return headerOnly(await leases.revoke(ID, options, true));
+    return headerOnly(await leases.revoke(ID, options, sender));
   });
 
   calls.serve(LeaseDefinition, leaseTimeToLive, async ({ ID, keys }, { options }) =>

@@ -53,6 +53,8 @@ export class KeyRights {
   }
 }
 
+export const ALL_RIGHTS = new KeyRights(true, []);
+
 /** Merges the permissions that include `wanted` into sorted intervals that neither overlap nor touch. */
 function merged(permissions: readonly Permission[], wanted: Exclude<Right, 'readWrite'>): readonly Interval[] {
   const intervals = permissions

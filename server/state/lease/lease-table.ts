@@ -38,6 +38,8 @@ export function ownerOfLease(lease: LeaseInfo | undefined): Owner {
 
 export class LeaseTable {
   readonly owners = new OwnerTally();
+  /** The names of the leases' clients, so that the leases of a client share one copy of its name. */
+  readonly #clients = new OwnerTally<string>();
   readonly #leases = new Map<bigint, LeaseInfo>();
   /** The attached keys by lease ID. Leases without keys are omitted to save memory. */
   readonly #attached = new Map<bigint, Attached>();
@@ -94,15 +96,16 @@ export class LeaseTable {
   set(lease: LeaseInfo): void {
     const added = this.#leases.has(lease.id) ? 0 : 1;
     if (lease.outageGraceMs !== undefined) this.#withOutageGrace += added;
-    const owner = this.owners.add(ownerOfLease(lease), added, added * LEASE_BYTES);
-    // The leases of a client share one copy of its name.
-    this.#leases.set(lease.id, owner === lease.client ? { ...lease, client: owner } : lease);
+    this.owners.add(ownerOfLease(lease), added, added * LEASE_BYTES);
+    const client = this.#clients.add(lease.client ?? '', added, 0);
+    this.#leases.set(lease.id, client === '' ? lease : { ...lease, client });
   }
 
   /** Removes a lease. Its keys and locks must have been deleted first. */
   remove(id: bigint): void {
     assert(!this.#attached.has(id), 'removed lease still has keys', { id });
     this.owners.add(ownerOfLease(this.get(id)), -1, -LEASE_BYTES);
+    this.#clients.add(this.get(id)?.client ?? '', -1, 0);
     if (this.get(id)?.outageGraceMs !== undefined) this.#withOutageGrace -= 1;
     this.#leases.delete(id);
   }

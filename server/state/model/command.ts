@@ -220,6 +220,8 @@ export interface LeaseRevokeCommand extends LossReport {
   readonly wasBlocked?: true;
   /** The lease's waiters leave for another reason than a timeout. */
   readonly isCanceled?: true;
+  /** Outside a session, the client's `renewerLabel`. It has no feature level, so only events may use it. */
+  readonly sender?: string;
 }
 
 /** Identifies a lease unambiguously, even if its ID is reused later. */

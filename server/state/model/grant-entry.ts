@@ -89,6 +89,11 @@ export function isExpiring(entry: GrantEntry): entry is ExpiringEntry {
   return entry.durationMs !== undefined;
 }
 
+/** Returns how long a lock-delay lasts after `timeMs`: the whole delay if it has not started, and undefined outside one. */
+export function lockDelayLeftMsOf({ barsUntilMs, lockDelayMs }: GrantEntry, timeMs: number): number | undefined {
+  return barsUntilMs === 0 ? undefined : Math.min(lockDelayMs, Math.max(0, barsUntilMs - timeMs));
+}
+
 /**
  * Returns how long an expiring lock lasts after `timeMs`: its whole duration if that has not started. Returns undefined
  * for any other entry, and during the lock-delay.

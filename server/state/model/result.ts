@@ -46,7 +46,7 @@ export interface LeaseInfo {
   readonly grantedIndex: number;
   /** The ID of the user that created the lease. Stored leases may lack it, so apply must not depend on it. */
   readonly owner?: number;
-  /** Without a user, the name of the client whose session created the lease. Apply must not depend on it either. */
+  /** The name of the client whose session created the lease. Apply must not depend on it either. */
   readonly client?: string;
 }
 
@@ -183,12 +183,14 @@ export interface Applied<Result extends CommandResult = CommandResult> {
   readonly grantNames?: readonly ByteString[] | undefined;
   /** The holders that the command removed by force, by ending their lease, or after their client reported a loss. */
   readonly lostGrants?: readonly GrantEntry[] | undefined;
+  /** The lease that the command has revoked. */
+  readonly revokedLease?: LeaseInfo | undefined;
   /** Records that must be stored in one atomic batch together with the applied index. */
   readonly writes: readonly StateWrite[];
 }
 
 /** The result and the changes of a command that succeeded. */
-export interface Effects extends Pick<Applied, 'events' | 'writes' | 'grantNames' | 'lostGrants'> {
+export interface Effects extends Pick<Applied, 'events' | 'writes' | 'grantNames' | 'lostGrants' | 'revokedLease'> {
   readonly result: CommandResult;
 }
 

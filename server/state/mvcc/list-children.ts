@@ -1,5 +1,6 @@
 /** Lists keys as a directory. It skips the keys of a subdirectory, and counts them in the index. */
 import type { ByteString } from '../../lib/bytes.ts';
+import type { KeyRights } from '../auth/key-rights.ts';
 import { exclusiveEnd, prefixKeyRange } from '../model/key-range.ts';
 import type { Store } from './store.ts';
 
@@ -20,19 +21,39 @@ export interface Children {
 
 const PAGE_BYTES = 1024 * 1024;
 
-export function listChildren({ liveKeys }: Store, { prefix, dirBytes, fromKey, limit }: ChildrenQuery): Children {
+type Span = NonNullable<ReturnType<KeyRights['firstReadable']>>;
+
+/** Yields the spans of [from, to) that `rights` allow to read. */
+function* readableSpans(rights: KeyRights, from: ByteString, to: ByteString | undefined): Generator<Span> {
+  let span = rights.firstReadable(from, to);
+  while (span !== undefined) {
+    yield span;
+    span = span.to === undefined ? undefined : rights.firstReadable(span.to, to);
+  }
+}
+
+/** Lists and counts only the keys that `rights` allow to read. */
+export function listChildren({ liveKeys }: Store, query: ChildrenQuery, rights: KeyRights): Children {
+  const { prefix, dirBytes, fromKey, limit } = query;
   const children: Children['children'][number][] = [];
   const end = exclusiveEnd(prefixKeyRange(prefix));
   let bytes = 0;
   for (let from: ByteString | undefined = fromKey > prefix ? fromKey : prefix; from !== undefined;) {
-    const key: ByteString | undefined = liveKeys.scan(from, end, 0, () => true);
-    if (key === undefined) break;
+    const span: Span | undefined = rights.firstReadable(from, end);
+    if (span === undefined) break;
+    const key: ByteString | undefined = liveKeys.scan(span.from, span.to, 0, () => true);
+    if (key === undefined) {
+      from = span.to;
+      continue;
+    }
     // A slash at the start of a name, as in `/a`, is part of the name. No child is wider than the authorized prefix.
     const slash: number = key.indexOf('/', Math.max(dirBytes + 1, prefix.length - 1));
     const path: ByteString = slash === -1 ? key : key.slice(0, slash + 1);
     if (children.length >= limit || bytes >= PAGE_BYTES) return { children, next: path };
     from = slash === -1 ? `${key}\0` : exclusiveEnd(prefixKeyRange(path));
-    children.push({ path, keys: slash === -1 ? 0 : liveKeys.count(key, from) });
+    let keys = 0;
+    if (slash !== -1) for (const part of readableSpans(rights, key, from)) keys += liveKeys.count(part.from, part.to);
+    children.push({ path, keys });
     bytes += path.length;
   }
   return { children, next: undefined };

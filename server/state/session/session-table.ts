@@ -114,7 +114,7 @@ export class SessionTable {
   }
 
   /** Iterates over the sessions in ID order. */
-  all(): IterableIterator<Pick<Session, 'info' | 'replies'>> {
+  all(): IterableIterator<Pick<Session, 'info' | 'replies' | 'lastWrite'>> {
     return this.#sessions.values();
   }
 

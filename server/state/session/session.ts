@@ -28,6 +28,11 @@ export class Session {
   #settled: number;
   #applied: number;
   #contactMs: number;
+  /**
+   * The cluster time of the last write other than a keepalive. It is not stored, so apply must not depend on it. Unless
+   * `isKnown`, it is the time at which the session was opened or loaded.
+   */
+  readonly lastWrite = { timeMs: 0, isKnown: false };
 
   constructor({ settled, applied, contactMs, user, ...identity }: SessionInfo) {
     this.#identity = identity;
@@ -35,6 +40,7 @@ export class Session {
     this.#settled = settled;
     this.#applied = applied;
     this.#contactMs = contactMs;
+    this.lastWrite.timeMs = contactMs;
   }
 
   get info(): SessionInfo {
@@ -110,6 +116,10 @@ export class Session {
   keep(sequence: number, outcome: SessionOutcome, revision: number): SessionReply {
     assert(sequence === this.next, 'session write applied out of order', { sequence, next: this.next });
     this.#applied = sequence;
+    if (!outcome.ok || outcome.result.kind !== 'void') {
+      this.lastWrite.timeMs = this.#contactMs;
+      this.lastWrite.isKnown = true;
+    }
     this.#add(sequence, outcome, revision);
     return { session: this.id, sequence, outcome, revision, settled: this.#settled, contactMs: this.#contactMs };
   }
@@ -125,6 +135,7 @@ export class Session {
 
   /** Sorts the loaded replies, drops the acknowledged ones and asserts that none is missing. */
   finishRestore(): void {
+    this.lastWrite.timeMs = this.#contactMs;
     const restored = [...this.#replies].sort(([a], [b]) => a - b);
     this.#replies.clear();
     this.#bytes = 0;

@@ -138,24 +138,33 @@ export function encodeLease(lease: LeaseInfo): Uint8Array {
     remainingMs: BigInt(remainingMs),
     grantedIndex: BigInt(grantedIndex),
     owner: BigInt(owner),
-    client,
+    client: owner === 0 ? client : '',
+    ownerClient: owner === 0 || client === '' ? undefined : client,
     outageGraceMs,
   };
   return writer.encodeBytes((to) => storageProto.StoredLease.encode(message, to));
 }
 
 export function decodeLease(payload: Buffer): LeaseInfo {
-  const { id, ttlMs, remainingMs, grantedIndex, owner, client, outageGraceMs } =
-    storageProto.StoredLease.decode(payload);
-  const lease = {
+  const {
+    id,
+    ttlMs,
+    remainingMs,
+    grantedIndex,
+    owner,
+    client,
+    ownerClient = client,
+    outageGraceMs,
+  } = storageProto.StoredLease.decode(payload);
+  return {
     id,
     ttlMs: unsigned(ttlMs),
     remainingMs: unsigned(remainingMs),
     grantedIndex: unsigned(grantedIndex),
     ...outageGraceOf({ outageGraceMs }),
+    ...(owner !== 0n && { owner: unsigned(owner) }),
+    ...(ownerClient !== '' && { client: ownerClient }),
   };
-  if (client !== '') return { ...lease, client };
-  return owner === 0n ? lease : { ...lease, owner: unsigned(owner) };
 }
 
 /** Encodes a record that consists of one integer, such as the compacted revision. */

@@ -130,7 +130,7 @@ describe.runIf(requirePeer('quorate'))('the Keys screen', () => {
     expect(blockOf(store, 'table')?.rows).toMatchObject([{ cells: { 0: { text: 'many/' }, 2: '100%' } }]);
     expect(await reply({ screen: 'keys', view: 'size', search: 'reports/' })).toMatchObject({
       error: expect.stringMatching(/permission/i),
-      suggestions: [{ to: { screen: 'keys', search: 'many/' } }],
+      suggestions: [{ text: 'All keys that you may read', to: { screen: 'keys' } }],
     });
   });
 });

@@ -161,7 +161,9 @@ describe('the listings of quoratectl', () => {
   it('shows a user with one prefix the objects of that prefix, and nothing else', async () => {
     expect((await ctl('queues ls -o raw', 'tenant')).output).toBe('own/queue/mail\n');
     expect((await ctl('cron ls -o raw', 'tenant')).output).toBe('own/cron/report\n');
-    for (const line of ['ls', 'history blobs/a']) expect((await ctl(line, 'tenant')).errors).toMatch(/permission/i);
+    expect(await ctl('ls -o raw', 'tenant')).toMatchObject({ code: 0, output: 'own/\n' });
+    for (const line of ['ls other', 'history blobs/a'])
+      expect((await ctl(line, 'tenant')).errors).toMatch(/permission/i);
   });
 
   it('prints the same history from the index as from a watch, also after a compaction', async () => {

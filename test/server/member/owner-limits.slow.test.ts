@@ -164,7 +164,7 @@ it('the names of a renewed lock count for the owner of its lease until its lock-
   const client = await connect('leaky');
   const lease = await cluster.run(client.lease.grant({ ttl: 60_000 }));
   await cluster.run(client.multiLock(['a', 'b']).acquire({ lease, lockDelay: 5_000 }));
-  for (const { id } of [...machine.leases.all()]) await cluster.run(member.leases.revoke(id, undefined, true));
+  for (const { id } of [...machine.leases.all()]) await cluster.run(member.leases.revoke(id, undefined, 'operator'));
   expect([machine.leases.size, machine.grants.owners.of('leaky').count]).toEqual([0, 2]);
   await cluster.clock.advance(30_000);
   expect([machine.grants.size, machine.grants.owners.total.count]).toEqual([0, 0]);

@@ -54,7 +54,7 @@ describe('a forced revocation of a lease', () => {
   it('applies the lock-delay', async () => {
     const cluster = await start();
     const { leases, node } = cluster.member(2n);
-    await cluster.run(leases.revoke(1n, {}, true));
+    await cluster.run(leases.revoke(1n, {}, 'operator'));
     await cluster.clock.advance(59_000);
     expect(node.machine.grants.size).toBe(1);
     await cluster.clock.advance(3_000);

@@ -11,6 +11,7 @@ export const NO_DIAGNOSIS: Diagnosis = {
   redact: unexpected,
   loadHistory: unexpected,
   renewals: unexpected,
+  leaseOwners: () => [],
   ownedLeases: unexpected,
   isRoot: unexpected,
   header: unexpected,

@@ -606,7 +606,11 @@ export interface LeaseRevokeCommand {
     | boolean
     | undefined;
   /** The lease's waiters leave for another reason than a timeout. It affects only findings, so it needs no feature level. */
-  isCanceled?: boolean | undefined;
+  isCanceled?:
+    | boolean
+    | undefined;
+  /** Outside a session: the sender's address and, after a tab, its name. It affects only events, so it needs no feature level. */
+  sender?: string | undefined;
 }
 
 /** Deletes leases that have expired by the leader's clock. Each lease's keys are deleted in a separate revision. */
@@ -3649,7 +3653,14 @@ export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
 };
 
 function createBaseLeaseRevokeCommand(): LeaseRevokeCommand {
-  return { id: 0n, isForced: false, isLost: undefined, wasBlocked: undefined, isCanceled: undefined };
+  return {
+    id: 0n,
+    isForced: false,
+    isLost: undefined,
+    wasBlocked: undefined,
+    isCanceled: undefined,
+    sender: undefined,
+  };
 }
 
 export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
@@ -3671,6 +3682,9 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
     }
     if (message.isCanceled !== undefined) {
       writer.uint32(40).bool(message.isCanceled);
+    }
+    if (message.sender !== undefined) {
+      writer.uint32(50).string(message.sender);
     }
     return writer;
   },
@@ -3728,6 +3742,14 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
             message.isCanceled = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.sender = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3750,6 +3772,7 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
     message.isLost = object.isLost ?? undefined;
     message.wasBlocked = object.wasBlocked ?? undefined;
     message.isCanceled = object.isCanceled ?? undefined;
+    message.sender = object.sender ?? undefined;
     return message;
   },
 };

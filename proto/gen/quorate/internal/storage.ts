@@ -136,7 +136,11 @@ export interface StoredLease {
   /** Without a user, the name of the client that created the lease. May be empty. The state hash excludes it too. */
   client: string;
   /** How long the lease may wait for its client after an outage, in milliseconds. Requires feature level 8. */
-  outageGraceMs?: number | undefined;
+  outageGraceMs?:
+    | number
+    | undefined;
+  /** With a user, the name of the client. It is not in `client`, because 0.11 ignores `owner` if that field is set. */
+  ownerClient?: string | undefined;
 }
 
 /** The replicated clock and the session ID counter, which all client sessions share. */
@@ -953,7 +957,16 @@ export const MemberRecord: MessageFns<MemberRecord> = {
 };
 
 function createBaseStoredLease(): StoredLease {
-  return { id: 0n, ttlMs: 0n, remainingMs: 0n, grantedIndex: 0n, owner: 0n, client: "", outageGraceMs: undefined };
+  return {
+    id: 0n,
+    ttlMs: 0n,
+    remainingMs: 0n,
+    grantedIndex: 0n,
+    owner: 0n,
+    client: "",
+    outageGraceMs: undefined,
+    ownerClient: undefined,
+  };
 }
 
 export const StoredLease: MessageFns<StoredLease> = {
@@ -993,6 +1006,9 @@ export const StoredLease: MessageFns<StoredLease> = {
     }
     if (message.outageGraceMs !== undefined) {
       writer.uint32(56).uint32(message.outageGraceMs);
+    }
+    if (message.ownerClient !== undefined) {
+      writer.uint32(66).string(message.ownerClient);
     }
     return writer;
   },
@@ -1066,6 +1082,14 @@ export const StoredLease: MessageFns<StoredLease> = {
             message.outageGraceMs = reader.uint32();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.ownerClient = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1094,6 +1118,7 @@ export const StoredLease: MessageFns<StoredLease> = {
     message.owner = (object.owner !== undefined && object.owner !== null) ? BigInt(object.owner) : 0n;
     message.client = object.client ?? "";
     message.outageGraceMs = object.outageGraceMs ?? undefined;
+    message.ownerClient = object.ownerClient ?? undefined;
     return message;
   },
 };

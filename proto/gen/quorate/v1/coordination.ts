@@ -475,7 +475,15 @@ export interface GrantEntry {
   /** The number of consecutive fencing tokens that the holder has reserved, starting at `token`. */
   tokens: number;
   /** For an expiring lock: the holder's remaining time as this member estimates it, or the waiter's duration. */
-  remainingMs?: number | undefined;
+  remainingMs?:
+    | number
+    | undefined;
+  /** The request's lock-delay, if it has one. */
+  lockDelayMs?:
+    | number
+    | undefined;
+  /** With `is_bar`: the rest of the lock-delay, as this member estimates it. */
+  lockDelayLeftMs?: number | undefined;
 }
 
 /** An edge of the wait-for graph: a waiter and a holder that blocks it. */
@@ -2413,6 +2421,8 @@ function createBaseGrantEntry(): GrantEntry {
     isBar: false,
     tokens: 0,
     remainingMs: undefined,
+    lockDelayMs: undefined,
+    lockDelayLeftMs: undefined,
   };
 }
 
@@ -2484,6 +2494,12 @@ export const GrantEntry: MessageFns<GrantEntry> = {
     }
     if (message.remainingMs !== undefined) {
       writer.uint32(136).uint32(message.remainingMs);
+    }
+    if (message.lockDelayMs !== undefined) {
+      writer.uint32(144).uint32(message.lockDelayMs);
+    }
+    if (message.lockDelayLeftMs !== undefined) {
+      writer.uint32(152).uint32(message.lockDelayLeftMs);
     }
     return writer;
   },
@@ -2647,6 +2663,22 @@ export const GrantEntry: MessageFns<GrantEntry> = {
             message.remainingMs = reader.uint32();
             continue;
           }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.lockDelayMs = reader.uint32();
+            continue;
+          }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.lockDelayLeftMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2681,6 +2713,8 @@ export const GrantEntry: MessageFns<GrantEntry> = {
     message.isBar = object.isBar ?? false;
     message.tokens = object.tokens ?? 0;
     message.remainingMs = object.remainingMs ?? undefined;
+    message.lockDelayMs = object.lockDelayMs ?? undefined;
+    message.lockDelayLeftMs = object.lockDelayLeftMs ?? undefined;
     return message;
   },
 };

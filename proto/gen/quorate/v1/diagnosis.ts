@@ -359,7 +359,7 @@ export interface ClusterEvent {
    *
    *   member-started      this member's process started
    *   leader-known        a leader was elected
-   *   leader-lost         the leader was lost
+   *   leader-lost         the leader was lost, or transferred its leadership
    *   leader-slow         the leader started a leadership transfer, because its disk or event loop is slow
    *   election-begun      this member started an election
    *   election-failed     this member did not win the election
@@ -375,6 +375,7 @@ export interface ClusterEvent {
    *   grant-stalled       a client reported to this member that it has aborted a stalled callback
    *   grants-lost         the number of such losses that exceeded the rate limit of the four kinds above
    *   items-failing       items of a work set have begun to fail. Only the leader records it
+   *   lease-revoked       an operator or another client revoked a client's lease
    *   leases-expired      many leases expired within seconds
    *   leases-waiting      leases with an outage grace are past their TTL, and wait for their clients
    *   history-compacted   this member had the oldest history compacted, to avoid a NOSPACE alarm
@@ -548,6 +549,18 @@ export interface RenewalsResponse {
   isLeader: boolean;
   /** The renewals in request order. Leases that this leader has not renewed are omitted. */
   renewals: Renewal[];
+  /** The owners of the leases that exist, in request order. Every member returns them. */
+  owners: LeaseOwner[];
+}
+
+/** The client and the user that granted a lease. */
+export interface LeaseOwner {
+  /** The lease ID. */
+  lease: bigint;
+  /** The client's name. Empty if the lease was granted outside a session. */
+  client: string;
+  /** Empty if the lease was granted without authentication. */
+  user: string;
 }
 
 /** The latest renewal of a lease. */
@@ -3610,7 +3623,7 @@ export const RenewalsRequest: MessageFns<RenewalsRequest> = {
 };
 
 function createBaseRenewalsResponse(): RenewalsResponse {
-  return { header: undefined, isLeader: false, renewals: [] };
+  return { header: undefined, isLeader: false, renewals: [], owners: [] };
 }
 
 export const RenewalsResponse: MessageFns<RenewalsResponse> = {
@@ -3623,6 +3636,9 @@ export const RenewalsResponse: MessageFns<RenewalsResponse> = {
     }
     for (const v of message.renewals) {
       Renewal.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.owners) {
+      LeaseOwner.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -3664,6 +3680,14 @@ export const RenewalsResponse: MessageFns<RenewalsResponse> = {
             message.renewals.push(Renewal.decode(reader, reader.uint32()));
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.owners.push(LeaseOwner.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3686,6 +3710,89 @@ export const RenewalsResponse: MessageFns<RenewalsResponse> = {
       : undefined;
     message.isLeader = object.isLeader ?? false;
     message.renewals = object.renewals?.map((e) => Renewal.fromPartial(e)) || [];
+    message.owners = object.owners?.map((e) => LeaseOwner.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseLeaseOwner(): LeaseOwner {
+  return { lease: 0n, client: "", user: "" };
+}
+
+export const LeaseOwner: MessageFns<LeaseOwner> = {
+  encode(message: LeaseOwner, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.lease !== 0n) {
+      if (BigInt.asIntN(64, message.lease) !== message.lease) {
+        throw new globalThis.Error("value provided for field message.lease of type int64 too large");
+      }
+      writer.uint32(8).int64(message.lease);
+    }
+    if (message.client !== "") {
+      writer.uint32(18).string(message.client);
+    }
+    if (message.user !== "") {
+      writer.uint32(26).string(message.user);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaseOwner {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaseOwner();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.lease = reader.int64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LeaseOwner>): LeaseOwner {
+    return LeaseOwner.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LeaseOwner>): LeaseOwner {
+    const message = createBaseLeaseOwner();
+    message.lease = (object.lease !== undefined && object.lease !== null) ? BigInt(object.lease) : 0n;
+    message.client = object.client ?? "";
+    message.user = object.user ?? "";
     return message;
   },
 };

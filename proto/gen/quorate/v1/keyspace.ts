@@ -40,6 +40,8 @@ export interface ChildrenRequest {
   limit: number;
   /** Reads the member's local state, which needs no leader. */
   serializable: boolean;
+  /** Omits the keys that the caller may not read. The call then fails only if the caller may read none of them. */
+  skipDenied?: boolean | undefined;
 }
 
 /** A key or a subdirectory. */
@@ -60,6 +62,8 @@ export interface ChildrenResponse {
   children: Child[];
   /** The path of the next child. Empty if there is none. */
   nextKey: Buffer;
+  /** True if the caller may not read every key with the prefix. */
+  isRestricted?: boolean | undefined;
 }
 
 /** Selects the keys to measure. The call fails if the caller may read none of them. */
@@ -191,7 +195,14 @@ export interface FindJobResponse {
 }
 
 function createBaseChildrenRequest(): ChildrenRequest {
-  return { prefix: Buffer.alloc(0), directoryBytes: 0, fromKey: Buffer.alloc(0), limit: 0, serializable: false };
+  return {
+    prefix: Buffer.alloc(0),
+    directoryBytes: 0,
+    fromKey: Buffer.alloc(0),
+    limit: 0,
+    serializable: false,
+    skipDenied: undefined,
+  };
 }
 
 export const ChildrenRequest: MessageFns<ChildrenRequest> = {
@@ -210,6 +221,9 @@ export const ChildrenRequest: MessageFns<ChildrenRequest> = {
     }
     if (message.serializable !== false) {
       writer.uint32(40).bool(message.serializable);
+    }
+    if (message.skipDenied !== undefined) {
+      writer.uint32(48).bool(message.skipDenied);
     }
     return writer;
   },
@@ -267,6 +281,14 @@ export const ChildrenRequest: MessageFns<ChildrenRequest> = {
             message.serializable = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.skipDenied = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -289,6 +311,7 @@ export const ChildrenRequest: MessageFns<ChildrenRequest> = {
     message.fromKey = object.fromKey ?? Buffer.alloc(0);
     message.limit = object.limit ?? 0;
     message.serializable = object.serializable ?? false;
+    message.skipDenied = object.skipDenied ?? undefined;
     return message;
   },
 };
@@ -364,7 +387,7 @@ export const Child: MessageFns<Child> = {
 };
 
 function createBaseChildrenResponse(): ChildrenResponse {
-  return { header: undefined, children: [], nextKey: Buffer.alloc(0) };
+  return { header: undefined, children: [], nextKey: Buffer.alloc(0), isRestricted: undefined };
 }
 
 export const ChildrenResponse: MessageFns<ChildrenResponse> = {
@@ -377,6 +400,9 @@ export const ChildrenResponse: MessageFns<ChildrenResponse> = {
     }
     if (message.nextKey.length !== 0) {
       writer.uint32(26).bytes(message.nextKey);
+    }
+    if (message.isRestricted !== undefined) {
+      writer.uint32(32).bool(message.isRestricted);
     }
     return writer;
   },
@@ -418,6 +444,14 @@ export const ChildrenResponse: MessageFns<ChildrenResponse> = {
             message.nextKey = Buffer.from(reader.bytes());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isRestricted = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -440,6 +474,7 @@ export const ChildrenResponse: MessageFns<ChildrenResponse> = {
       : undefined;
     message.children = object.children?.map((e) => Child.fromPartial(e)) || [];
     message.nextKey = object.nextKey ?? Buffer.alloc(0);
+    message.isRestricted = object.isRestricted ?? undefined;
     return message;
   },
 };

@@ -273,7 +273,7 @@ export class LockDrill implements Workload {
     const { leases, grants } = pick(this.#deps.random, this.#deps.targets());
     const request =
       this.#scenario.fault === 'revocation'
-        ? leases.revoke(lease, {}, true)
+        ? leases.revoke(lease, {}, 'operator')
         : grants.force({ kind: 'grantForce', name: this.#storedName, token: holders.at(-1)?.token ?? 1 });
     // The lease or the holder may be gone already.
     await request.catch(() => undefined);
