@@ -13,6 +13,7 @@ export const OUTCOME_KINDS = [
   'item-stalled',
   'job-stalled',
   'job-hanging',
+  'feed-failed',
   'waits-timed-out',
 ] as const;
 

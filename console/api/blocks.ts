@@ -1,5 +1,5 @@
 /** Builds the blocks of a screen, and makes the text in them safe to read. */
-import { clientNameIn, formatBytes, formatDuration, oneLine } from '../../ctl/inspect/index.ts';
+import { clientNameIn, formatBytes, formatDuration, oneLine, pageOf } from '../../ctl/inspect/index.ts';
 import type { Action, Block, Cell, Filter, Notice, Route, Table, Text, Tone } from '../protocol.ts';
 import type { Request } from './request.ts';
 
@@ -10,6 +10,8 @@ const TEXT_LENGTH_MAX = { usual: 600, long: 2_400 } as const;
 /** Fields that hold parameters or a whole value, which must reach the page unchanged. */
 const VERBATIM = new Set(['to', 'args', 'id', 'content', 'before']);
 
+const FIRST_PAGE = 'First page';
+
 export const NAMESPACE_FILTER: Filter = { name: 'namespace', label: 'Namespace', placeholder: 'all' };
 
 export interface TableSpec<Row> {
@@ -18,6 +20,7 @@ export interface TableSpec<Row> {
   readonly id: (row: Row) => string | number;
   /** The columns by title. */
   readonly columns: Readonly<Record<string, (row: Row) => Cell | undefined>>;
+  /** The text for a list without rows. A later page without rows has another. */
   readonly empty: string;
   readonly example?: string;
   readonly pages?: readonly Text[];
@@ -29,7 +32,9 @@ export function table<Row>({ title, rows, id, columns, empty, example, pages = [
     title,
     columns: Object.keys(columns),
     rows: rows.map((row) => ({ id: String(id(row)), cells: Object.values(columns).map((of) => of(row) ?? null) })),
-    empty: { text: empty, ...(example !== undefined && { example }) },
+    empty: pages.some(({ text }) => text === FIRST_PAGE)
+      ? { text: 'This page is empty.' }
+      : { text: empty, ...(example !== undefined && { example }) },
     pages,
   };
 }
@@ -37,7 +42,7 @@ export function table<Row>({ title, rows, id, columns, empty, example, pages = [
 /** Returns the links between pages. The parameter `name` selects a page, and `next` is its value for the next one. */
 export function pageLinks(request: Request, next: string | number | undefined, name = 'from'): readonly Text[] {
   return [
-    ...(request.text(name) === '' ? [] : [{ text: 'First page', to: request.with({ [name]: '' }) }]),
+    ...(request.text(name) === '' ? [] : [{ text: FIRST_PAGE, to: request.with({ [name]: '' }) }]),
     ...(next === undefined ? [] : [{ text: 'Next page', to: request.with({ [name]: String(next) }) }]),
   ];
 }
@@ -48,9 +53,8 @@ export function paged<Row>(
   all: readonly Row[],
   name = 'from',
 ): { rows: Row[]; pages: readonly Text[] } {
-  const from = request.number(name, 0);
-  const end = from + PAGE_ROWS;
-  return { rows: all.slice(from, end), pages: pageLinks(request, end < all.length ? end : undefined, name) };
+  const { rows, next } = pageOf(all, request.number(name, 0), PAGE_ROWS);
+  return { rows, pages: pageLinks(request, next, name) };
 }
 
 export function facts(items: Readonly<Record<string, Cell | undefined>>): Block {

@@ -3,6 +3,7 @@ import type { Finding, Subject } from '../../ctl/inspect/index.ts';
 import type { FindingBlock, Route, Text } from '../protocol.ts';
 import { code } from './blocks.ts';
 import { bytesOfId } from './request.ts';
+import { formatSearch } from './search.ts';
 
 const LEVELS: readonly Finding['level'][] = ['critical', 'warning', 'hint'];
 /** The most subjects and descriptions of one block. */
@@ -25,7 +26,10 @@ export function findingBlocks(findings: readonly Finding[]): readonly FindingBlo
       id: [kind, ...subjects.keys()].slice(0, 2).join(' '),
       tone: level === 'hint' ? 'neutral' : level,
       title: group.length === 1 ? headline : `${headline}, and ${group.length - 1} more like it`,
-      subjects: [...subjects.values()].slice(0, GROUP_MAX).map(linkTo),
+      subjects: (kind === 'queue-schedules-overdue' ? scheduleLinks(group) : [...subjects.values()].map(linkTo)).slice(
+        0,
+        GROUP_MAX,
+      ),
       descriptions: group.slice(0, GROUP_MAX).map((one) => one.what),
       effect,
       advice,
@@ -40,6 +44,20 @@ function rankOf({ level, code: kind, subjects = [] }: Finding): number {
 }
 
 export const SIZES: Route = { screen: 'keys', view: 'size' };
+
+/** Links to the first overdue schedules of each queue. */
+function scheduleLinks(findings: readonly Finding[]): readonly Text[] {
+  const perQueue = Math.max(1, Math.floor(GROUP_MAX / findings.length));
+  return findings.flatMap(({ subjects = [], items = [] }) =>
+    subjects.flatMap(({ name }) =>
+      items
+        .slice(0, perQueue)
+        .map(({ name: id }) =>
+          code(`${name}: ${id}`, { screen: 'queue', name, view: 'schedules', from: formatSearch(id) }),
+        ),
+    ),
+  );
+}
 
 function linkTo({ kind, name }: Subject): Text {
   switch (kind) {

@@ -16,6 +16,7 @@ import {
 import type { Action, Cell, Screen } from '../protocol.ts';
 import { buttons, code, LIST_REFRESH_MS, notice, PAGE_ROWS, pageLinks, state, table } from './blocks.ts';
 import type { Act, Request } from './request.ts';
+import { nextRun } from './schedules.ts';
 import { formatSearch, keyUnder, parseSearch } from './search.ts';
 
 const NO_CONSUMER = notice('warning', 'The queue has no consumer.', 'No job runs until a consumer starts.');
@@ -35,14 +36,14 @@ export async function scheduleScreen(request: Request, scope: Scope, queue: Queu
     rows: schedules,
     id: ({ id }) => id,
     pages: pageLinks(request, next && formatSearch(next)),
-    empty: 'This page has no schedules.',
+    empty: 'The queue has no schedules.',
     example: "await queue.schedule('report', { every: 3_600_000 }, job)",
     columns: {
       ID: ({ id }) => code(id),
       Rule: (schedule) => code(timingText(schedule) ?? ''),
       'Time zone': ({ timezone }) => timezone,
       Group: ({ group }) => group && code(oneLine(group), request.to('queue', { name, group })),
-      'Next due time': (schedule) => (schedule.next === undefined ? 'never' : { at: schedule.next.getTime() }),
+      'Next due time': dueCell,
       Postponed: ({ delay, reason }) => reason && state(delay === 'earlier-job' ? 'neutral' : 'warning', reason),
       ...(schedules.some(({ pendingJob }) => pendingJob !== undefined) && {
         'Pending job': ({ pendingJob: job }: QueueScheduleInfo) =>
@@ -58,6 +59,12 @@ export async function scheduleScreen(request: Request, scope: Scope, queue: Queu
     refreshMs: LIST_REFRESH_MS,
     blocks: [...(queue.stats.consumers === 0 ? [NO_CONSUMER] : []), rows],
   };
+}
+
+/** A schedule that only waits for its own job is healthy, and so not overdue. */
+function dueCell({ next, delay }: QueueScheduleInfo): Cell {
+  if (next !== undefined && delay === 'earlier-job') return { at: next.getTime() };
+  return nextRun(next) ?? 'never';
 }
 
 function actionsOf(request: Request, { id }: QueueScheduleInfo): readonly Action[] {
@@ -76,7 +83,7 @@ function actionsOf(request: Request, { id }: QueueScheduleInfo): readonly Action
       args,
       question: `Remove the schedule ${id}?`,
       consequence: 'The schedule and its value are deleted. A job that it has already added stays.',
-      typed: request.text('name'),
+      typed: formatSearch(id),
     },
   ];
 }

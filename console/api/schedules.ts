@@ -48,7 +48,7 @@ function timingCell(info: ScheduleInfo): Cell | undefined {
   return text && code(text);
 }
 
-function nextRun(next: Date | undefined): Cell | undefined {
+export function nextRun(next: Date | undefined): Cell | undefined {
   if (next === undefined) return undefined;
   const lateMs = Date.now() - next.getTime();
   return lateMs > OVERDUE_MS ? state('warning', `overdue for ${duration(lateMs)}`) : { at: next.getTime() };
@@ -88,7 +88,7 @@ export const schedules: View = async (request) => {
       'Next run': ({ next }) => nextRun(next),
       'Last run': ({ currentRun, lastRun }) => runState((currentRun ?? lastRun)?.state),
       By: ({ currentRun, lastRun }) => lastRun && code((currentRun ?? lastRun).by),
-      Failures: ({ failures }) => failures,
+      'Recent failures': ({ failures }) => failures,
       ...(page.schedules.some(({ pendingRun }) => pendingRun !== undefined) && { 'Requested run': pendingCell }),
     },
   });
@@ -144,7 +144,7 @@ export const schedule: View = async (request) => {
         Rule: timingCell(info),
         'Time zone': info.timezone,
         'Next run': nextRun(info.next),
-        Failures: info.failures,
+        'Recent failures': info.failures,
       }),
       ...(spans.length === 0 ? [] : [{ kind: 'timeline', title: 'Timeline', spans } as const]),
       table({

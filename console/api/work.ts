@@ -1,5 +1,6 @@
 /** The screens of services, partitions, queues and feeds: a list of each, and the details of one object. For those of a queue, see queues.ts. */
 import {
+  absentConsumerText,
   type FeedInfo,
   feeds as feedRecipe,
   feedStateText,
@@ -124,14 +125,18 @@ export const partitions = listView(partitionSets, {
     Partitions: ({ count }) => count,
     Workers: ({ workers }) => workers.length,
     Unowned: ({ unowned }) => problems(unowned.length),
+    Failing: ({ failing }) => problems(failing.length),
     Orphaned: ({ orphaned }) => problems(orphaned.length),
   },
 });
 
 export const partitionSet = detailView(partitionSets, 'Partitions', (request, set) => [
+  ...(set.workers.length === 0
+    ? [notice('warning', 'The set has no workers.', 'No partition runs until a worker starts.')]
+    : []),
+  ...(set.lastError === undefined ? [] : [notice('warning', 'Partitions keep failing.', code(set.lastError))]),
   facts({
-    Partitions: set.count,
-    Unowned: rangesText(set.unowned),
+    ...(set.count > 0 && { Partitions: set.count, Unowned: rangesText(set.unowned) }),
     Failing: rangesText(set.failing),
     Orphaned: rangesText(set.orphaned.map(({ index }) => index)),
   }),
@@ -176,8 +181,10 @@ const FEED_FACTS: TableSpec<FeedInfo>['columns'] = {
   State: feedState,
   Cursor: ({ cursor }) => cursor,
   'Lag in revisions': ({ lag }) => lag,
-  Consumer: ({ consumer }) =>
-    consumer === undefined ? state('warning', 'none') : code(consumer.name, { screen: 'lease', lease: consumer.lease }),
+  Consumer: (info) =>
+    info.consumer === undefined
+      ? state('warning', absentConsumerText(info))
+      : code(info.consumer.name, { screen: 'lease', lease: info.consumer.lease }),
   Standbys: ({ standbys }) => standbys,
 };
 
@@ -188,13 +195,19 @@ export const feeds = listView<FeedInfo>(feedRecipe, {
   columns: FEED_FACTS,
 });
 
-export const feed = detailView(feedRecipe, 'Feeds', (_, info) => {
+function stallNotice({ consumer, failure }: FeedInfo): Block {
+  if (failure !== undefined) {
+    const title = `The consumer ${failure.client} has failed, and retries by itself.`;
+    return notice('warning', title, code(failure.error));
+  }
   const cause =
-    info.consumer === undefined
+    consumer === undefined
       ? 'The feed has no consumer. Start one.'
-      : `The consumer ${info.consumer.name} has not finished its batch. Restart it if its function hangs.`;
-  return [
-    ...(info.stalledMs === undefined ? [] : [notice('warning', 'Changes are waiting for this feed.', cause)]),
-    facts(Object.fromEntries(Object.entries(FEED_FACTS).map(([label, of]) => [label, of(info)]))),
-  ];
-});
+      : `The consumer ${consumer.name} has not finished its batch. Restart it if its function hangs.`;
+  return notice('warning', 'Changes are waiting for this feed.', cause);
+}
+
+export const feed = detailView(feedRecipe, 'Feeds', (_, info) => [
+  ...(info.stalledMs === undefined ? [] : [stallNotice(info)]),
+  facts(Object.fromEntries(Object.entries(FEED_FACTS).map(([label, of]) => [label, of(info)]))),
+]);

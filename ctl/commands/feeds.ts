@@ -1,5 +1,5 @@
 /** `feeds list`, `feeds show` and `feeds reset`. */
-import { feeds, feedStateText, resetFeed } from '../inspect/feeds.ts';
+import { absentConsumerText, feeds, feedStateText, resetFeed } from '../inspect/feeds.ts';
 import { pairs } from '../output/grid.ts';
 import { oneLine } from '../../common/control-characters.ts';
 import { pluralize } from '../output/text.ts';
@@ -12,7 +12,7 @@ export const list: Command = listCommand(feeds, [
   { title: 'STATE', of: feedStateText },
   { title: 'CURSOR', of: ({ cursor }) => cursor },
   { title: 'LAG', of: ({ lag }) => lag },
-  { title: 'CONSUMER', of: ({ consumer }) => consumer?.name ?? 'none' },
+  { title: 'CONSUMER', of: (feed) => feed.consumer?.name ?? absentConsumerText(feed) },
 ]);
 
 export const show: Command = namedCommand(feeds, (feed) => {
@@ -23,7 +23,8 @@ export const show: Command = namedCommand(feeds, (feed) => {
     ['state', feedStateText(feed)],
     ['cursor', cursor?.toString()],
     ['lag', lag === undefined ? undefined : pluralize(lag, 'revision')],
-    ['consumer', consumer?.name ?? 'none'],
+    ['consumer', consumer?.name ?? absentConsumerText(feed)],
+    ['error', feed.failure?.error],
     ['lease', consumer?.lease],
     ['token', consumer?.token.toString()],
     ['standbys', `${standbys}`],

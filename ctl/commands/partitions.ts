@@ -14,6 +14,7 @@ export const list: Command = listCommand(partitionSets, [
   { title: 'WORKERS', of: ({ workers }) => workers.length },
   { title: 'UNOWNED', of: ({ unowned }) => unowned.length },
   { title: 'ORPHANED', of: ({ orphaned }) => orphaned.length },
+  { title: 'FAILING', of: ({ failing }) => failing.length },
 ]);
 
 const workerColumns: readonly Column<PartitionWorker>[] = [
@@ -31,6 +32,7 @@ export const show: Command = namedCommand(partitionSets, (set) => {
     ['partitions', `${count}`],
     ['unowned', rangesText(unowned)],
     ['failing', failing.length === 0 ? undefined : rangesText(failing)],
+    ['last error', set.lastError],
     ['suspect', suspects.join(', ') || undefined],
     ['orphaned', orphaned.length === 0 ? undefined : rangesText(orphaned.map(indexOf))],
   ]);

@@ -9,7 +9,7 @@ import {
   queueOf,
   readJobSource,
 } from '../inspect/jobs.ts';
-import { cancelGroup, type GroupInfo, readGroup } from '../inspect/queue-groups.ts';
+import { cancelGroup, countJobs, type GroupInfo, readGroup } from '../inspect/queue-groups.ts';
 import {
   type DeadLetterRepair,
   type QueueInfo,
@@ -123,7 +123,7 @@ function jobFacts(job: JobInfo): string {
 }
 
 export const show: Command = namedCommand(queues, async (info, scope, { output }) => {
-  const details = await readQueueDetails(scope, info);
+  const { next: _, ...details } = await readQueueDetails(scope, info);
   const { name, stats, globalConcurrency, groups, consumers, activeJobs, waitingJobs, errors, reruns } = details;
   const grouped = errors.reduce((sum, { count }) => sum + count, 0);
   if (grouped > 0 && grouped < stats.dead)
@@ -161,7 +161,9 @@ export const show: Command = namedCommand(queues, async (info, scope, { output }
 });
 
 export const group: Command = namedCommand(queues, async (queue, scope, { args: [, name = ''] }) => {
-  const { stats, head, waitingJobs } = await readGroup(await readJobSource(scope, queue.name), name);
+  const details = await readGroup(await readJobSource(scope, queue.name), name);
+  if (details === undefined) throw noSuchGroup(queue.name, name);
+  const { stats, head, waitingJobs } = details;
   const counts = JOB_STATES.map((stat) => [stat, `${stats[stat]}`] as const);
   const parts = [
     pairs([['group', name], ...counts]),
@@ -178,10 +180,16 @@ export const group: Command = namedCommand(queues, async (queue, scope, { args: 
   };
 });
 
+function noSuchGroup(queue: string, name: string): Failure {
+  return new Failure('notFound', `the queue ${JSON.stringify(queue)} has no job in the group ${JSON.stringify(name)}`);
+}
+
 export const find: Command = namedCommand(queues, async ({ name }, scope, { args: [, id = ''], opts }) => {
-  const { job, gap } = await findJob(await readJobSource(scope, name), id, opts.text('group'));
+  const wanted = opts.text('group');
+  const { job, gap } = await findJob(await readJobSource(scope, name), id, wanted);
   if (job === undefined) {
-    const missing = `no job ${JSON.stringify(id)} was found in the queue ${JSON.stringify(name)}`;
+    const ofGroup = wanted === undefined ? '' : ` of the group ${JSON.stringify(wanted)}`;
+    const missing = `no job ${JSON.stringify(id)}${ofGroup} was found in the queue ${JSON.stringify(name)}`;
     throw gap === undefined ? new Failure('notFound', missing) : new Failure('failed', `${missing}, but ${gap}`);
   }
   return doneView(jobFacts(job), jobJson(job), job.state);
@@ -255,12 +263,13 @@ function jobCommand(method: 'release' | 'cancel', verb: string, noun: string): C
 
 export const emptyGroup: Command = namedCommand(queues, async (queue, scope, { args: [, name = ''] }) => {
   const jobs = await cancelGroup(scope, queue.name, name);
+  if (jobs === 0) throw noSuchGroup(queue.name, name);
   const text = `canceled ${pluralize(jobs, 'job')} of the group ${JSON.stringify(name)} of ${queue.name}`;
   return doneView(oneLine(text), { group: name, canceled: jobs }, `${jobs}`);
 });
 
 export const remove: Command = namedCommand(queues, async ({ name, stats }, scope) => {
   await removeQueue(scope, name);
-  const jobs = stats.ready + stats.delayed + stats.active + stats.dead;
+  const jobs = countJobs(stats);
   return doneView(oneLine(`removed the queue ${name} with ${pluralize(jobs, 'job')}`), { removed: name, jobs });
 });

@@ -24,6 +24,8 @@ export interface FeedInfo {
   readonly lag: number | undefined;
   /** How long changes have waited, if the feed is stalled. */
   readonly stalledMs: number | undefined;
+  /** The last error of a stalled feed's consumer, which restarts by itself. `client` is the name of its client. */
+  readonly failure: Readonly<Record<'client' | 'error', string>> | undefined;
   /** The holder of the feed's lock. Its name is the lock's metadata, which the SDK sets to the name of the client. */
   readonly consumer: { readonly name: string; readonly lease: string; readonly token: number } | undefined;
   /** The number of consumers that wait for the lock. */
@@ -43,7 +45,8 @@ export const feeds: Recipe<FeedInfo> = {
     const [entry] = entries;
     const [lock] = grants?.queues ?? [];
     const holder = lock?.granted.find(({ isInLockDelay }) => !isInLockDelay);
-    if (entry === undefined && holder === undefined) return undefined;
+    const [stall] = stuck.work;
+    if (entry === undefined && holder === undefined && stall === undefined) return undefined;
     const record = entry && decodeCursor(entry.value.toString());
     const cursor = record?.synced === true ? record.revision : undefined;
     const isStopped = holder === undefined && cursor !== undefined && Number.isSafeInteger(cursor) && cursor < now;
@@ -56,7 +59,8 @@ export const feeds: Recipe<FeedInfo> = {
       prefix: record?.prefix,
       cursor,
       lag: cursor === undefined ? undefined : Math.max(0, now - 1 - cursor),
-      stalledMs: stuck.work[0]?.ageMs,
+      stalledMs: stall?.ageMs,
+      failure: stall?.error ? { client: stall.client, error: stall.error } : undefined,
       consumer: holder && { name: describeClient(holder), lease: holder.lease, token: holder.token },
       standbys: lock?.waitingCount ?? 0,
     };
@@ -67,6 +71,11 @@ export const feeds: Recipe<FeedInfo> = {
 export function feedStateText({ state, stalledMs }: FeedInfo): string {
   if (stalledMs === undefined) return state;
   return `${state === 'synced' ? '' : `${state}, `}stalled for ${formatDuration(stalledMs)}`;
+}
+
+/** Describes the consumer of a feed whose lock is free. */
+export function absentConsumerText({ failure }: FeedInfo): string {
+  return failure === undefined ? 'none' : `${failure.client} (restarting)`;
 }
 
 async function isCompacted(read: Promise<unknown>): Promise<boolean> {

@@ -24,7 +24,7 @@ export { runChecks, summarizeMembers } from './doctor/conclusion.ts';
 export type { Finding, Subject } from './doctor/finding.ts';
 export { collectedMembers, SILENCE_MS } from './doctor/relay.ts';
 export { eventGaps, eventText, type MergedEvent, mergeEvents } from './events.ts';
-export { type FeedInfo, feeds, feedStateText } from './feeds.ts';
+export { absentConsumerText, type FeedInfo, feeds, feedStateText } from './feeds.ts';
 export {
   ageText,
   describeClient,
@@ -46,8 +46,9 @@ export { type Group, readUsage, shareText, type Size } from './key-usage.ts';
 export { type Entry, readRange } from './keys.ts';
 export { parseLeaseId } from './leases.ts';
 export { findMember } from './members.ts';
+export { pageOf, pageStart } from './pages.ts';
 export { partitionSets, rangesText } from './partitions.ts';
-export { cancelGroup, type GroupInfo, readGroup } from './queue-groups.ts';
+export { cancelGroup, countJobs, type GroupInfo, readGroup } from './queue-groups.ts';
 export {
   type QueueScheduleInfo,
   NO_CONSUMER_TEXT,
@@ -60,6 +61,7 @@ export {
   type QueueDetails,
   type QueueInfo,
   queues,
+  queuesWithRevision,
   readDeadLetters,
   readQueueDetails,
   REPAIRABLE,

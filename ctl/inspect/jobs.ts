@@ -172,18 +172,27 @@ export async function scan(
   return false;
 }
 
-/** Returns the first `max` jobs in a state, or fewer if they are large. `directory` narrows the state's keys. */
+/**
+ * Returns `max` jobs in a state after the first `offset`, or fewer if they are large, and the offset of the next page.
+ * `directory` narrows the state's keys.
+ */
 export async function readJobs(
   source: JobSource,
   state: JobPlace,
   max: number,
+  offset = 0,
   directory = '',
-): Promise<{ readonly jobs: readonly JobInfo[]; readonly more: boolean }> {
+): Promise<{ readonly jobs: readonly JobInfo[]; readonly next: number | undefined }> {
   const entries: Entry[] = [];
-  const budget = { keys: max, bytes: LIST_BYTES_MAX };
   const prefix = queueKeys(source.name)[state] + directory;
+  const skipped = offset === 0 ? undefined : await readUnder(source.scope, prefix, { keysOnly: true, limit: offset });
+  const lastSkipped = skipped?.entries.at(-1);
+  const budget = { keys: max, bytes: LIST_BYTES_MAX, ...(lastSkipped && { from: keyAfter(lastSkipped.key) }) };
   const isAll = await scan(source.scope, prefix, budget, (entry) => void entries.push(entry));
-  return { jobs: await describeJobs(source, state, prefix, entries), more: !isAll };
+  return {
+    jobs: await describeJobs(source, state, prefix, entries),
+    next: isAll ? undefined : offset + entries.length,
+  };
 }
 
 /**

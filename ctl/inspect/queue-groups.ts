@@ -2,7 +2,6 @@
 import type { QueueStats } from '../../client/index.ts';
 import { groupIdOf, groupOfId } from '../../common/recipes/queue-groups.ts';
 import { isBlockingKey, queueKeys, tryDecodeJob } from '../../common/recipes/queue.ts';
-import { Failure } from '../core/failure.ts';
 import {
   checkedGroupId,
   countUnder,
@@ -16,6 +15,7 @@ import {
 } from './jobs.ts';
 import { listDir, type Listing } from './key-tree.ts';
 import { readRange } from './keys.ts';
+import { pageOf } from './pages.ts';
 import { prefixRange } from './ranges.ts';
 import type { Scope } from './recipes.ts';
 
@@ -47,9 +47,14 @@ export interface GroupDetails {
   readonly head: JobInfo | undefined;
   /** The first jobs behind the head. */
   readonly waitingJobs: readonly JobInfo[];
+  /** The offset of the next page of `waitingJobs`, if there is one. */
+  readonly next: number | undefined;
 }
 
-/** The most groups that are read, and the most that are listed. A listed group costs the read of one job. */
+/** The offsets of pages in the lists of a queue. */
+export type QueueOffsets = Readonly<Partial<Record<'blocked' | 'deepest' | 'active' | 'waiting', number | undefined>>>;
+
+/** The most groups that are read, and the most on one page. A listed group costs the read of one job. */
 const READ_GROUPS_MAX = 20_000;
 const BLOCKED_GROUPS_MAX = 20;
 const DEEPEST_GROUPS_MAX = 10;
@@ -62,9 +67,10 @@ export async function readGroups(
   source: JobSource,
   stats: QueueStats,
   listedJobs: readonly JobInfo[],
-): Promise<QueueGroups> {
+  offsets: QueueOffsets,
+): Promise<{ readonly groups: QueueGroups; readonly next: QueueOffsets }> {
   const { groupCount: count, scope, name } = source;
-  if (count === 0) return { count, blockedCount: 0, blocked: [], deepest: [], gap: undefined };
+  if (count === 0) return { groups: { count, blockedCount: 0, blocked: [], deepest: [], gap: undefined }, next: {} };
   const hasRestingJobs = stats.dead + stats.delayed > 0;
   const [depths, marks] = await Promise.all([readDepths(source), hasRestingJobs ? readBlockedMarks(scope, name) : []]);
   const listedHeads = new Map(
@@ -72,48 +78,52 @@ export async function readGroups(
   );
   const isBlocked = new Set([...marks.map(({ groupId }) => groupId), ...listedHeads.keys()]);
   const blockedIds = [...isBlocked];
-  const describeDeepest = (ids: readonly string[], max: number): Promise<GroupInfo[]> => {
-    const deepest = ids.toSorted((a, b) => (depths.get(b) ?? 0) - (depths.get(a) ?? 0)).slice(0, max);
-    return Promise.all(
-      deepest.map(async (id) => ({
-        name: groupOfId(id),
-        waiting: depths.get(id) ?? (await countUnder(scope, `${queueKeys(name).waiting}${id}/`)),
-        head: (await readRestingHead(source, id)) ?? listedHeads.get(id),
-      })),
+  const readPage = async (ids: readonly string[], max: number, offset = 0) => {
+    const { rows, next } = pageOf(
+      ids.toSorted((a, b) => (depths.get(b) ?? 0) - (depths.get(a) ?? 0)),
+      offset,
+      max,
     );
+    const groups = rows.map(async (id) => ({
+      name: groupOfId(id),
+      waiting: depths.get(id) ?? (await countUnder(scope, `${queueKeys(name).waiting}${id}/`)),
+      head: (await readRestingHead(source, id)) ?? listedHeads.get(id),
+    }));
+    return { groups: await Promise.all(groups), next };
   };
   const otherIds = [...depths.keys()].filter((id) => !isBlocked.has(id));
   const [blocked, deepest] = await Promise.all([
-    describeDeepest(blockedIds, BLOCKED_GROUPS_MAX),
-    describeDeepest(otherIds, DEEPEST_GROUPS_MAX),
+    readPage(blockedIds, BLOCKED_GROUPS_MAX, offsets.blocked),
+    readPage(otherIds, DEEPEST_GROUPS_MAX, offsets.deepest),
   ]);
   const gap = count > READ_GROUPS_MAX ? `only the first ${READ_GROUPS_MAX} of ${count} groups were read` : undefined;
-  return { count, blockedCount: blockedIds.length, blocked, deepest, gap };
+  return {
+    groups: { count, blockedCount: blockedIds.length, blocked: blocked.groups, deepest: deepest.groups, gap },
+    next: { blocked: blocked.next, deepest: deepest.next },
+  };
 }
 
-/** Throws Failure if the group has no job, or for an invalid name. */
-export async function readGroup(source: JobSource, name: string): Promise<GroupDetails> {
+/** Skips the first `offset` jobs behind the head. Returns undefined if the group has no job. Throws Failure for an invalid name. */
+export async function readGroup(source: JobSource, name: string, offset = 0): Promise<GroupDetails | undefined> {
   const id = checkedGroupId(name);
   const queue = await queueOf(source.scope, source.name);
   const stats = await queue.stats({ group: name });
-  if (stats.ready + stats.delayed + stats.active + stats.dead === 0) throw noSuchGroup(source.name, name);
-  const [head, waiting] = await Promise.all([
+  if (countJobs(stats) === 0) return undefined;
+  const [head, { jobs: waitingJobs, next }] = await Promise.all([
     findHead(source, id),
-    readJobs(source, 'waiting', WAITING_JOBS_MAX, `${id}/`),
+    readJobs(source, 'waiting', WAITING_JOBS_MAX, offset, `${id}/`),
   ]);
-  return { name, stats, head, waitingJobs: waiting.jobs };
+  return { name, stats, head, waitingJobs, next };
 }
 
-/** Deletes the jobs of a group, and returns their number. Throws Failure if it has none, or for an invalid name. */
-export async function cancelGroup(scope: Scope, name: string, group: string): Promise<number> {
+export function countJobs({ ready, delayed, active, dead }: QueueStats): number {
+  return ready + delayed + active + dead;
+}
+
+/** Deletes the jobs of a group, except those added after `revision`, and returns their number. Throws Failure for an invalid name. */
+export async function cancelGroup(scope: Scope, name: string, group: string, revision?: number): Promise<number> {
   checkedGroupId(group);
-  const count = await (await queueOf(scope, name)).cancelGroup(group);
-  if (count === 0) throw noSuchGroup(name, group);
-  return count;
-}
-
-function noSuchGroup(name: string, group: string): Failure {
-  return new Failure('notFound', `the queue ${JSON.stringify(name)} has no job in the group ${JSON.stringify(group)}`);
+  return (await queueOf(scope, name)).cancelGroup(group, {}, revision);
 }
 
 /** Returns the number of jobs behind each head, by the ID of the group. */
@@ -130,15 +140,20 @@ async function readDepths({ scope, name }: JobSource): Promise<ReadonlyMap<strin
   return depths;
 }
 
+/** A dead letter or a failing head. */
+export interface FailedJob {
+  readonly id: string;
+  readonly error: string | undefined;
+  /** The revision at which the job became one. */
+  readonly since: number;
+}
+
 /** Iterates over the failing heads that wait for a retry. */
-export async function* readFailingHeads(
-  scope: Scope,
-  name: string,
-): AsyncGenerator<{ readonly id: string; readonly error: string | undefined }> {
+export async function* readFailingHeads(scope: Scope, name: string): AsyncGenerator<FailedJob> {
   for (const { headKey } of await readBlockedMarks(scope, name)) {
     const entry = headKey.startsWith(queueKeys(name).delayed) ? await readKey(scope, headKey) : undefined;
     const job = entry && tryDecodeJob(entry.value);
-    if (job !== undefined) yield { id: job.id, error: job.lastError };
+    if (entry && job) yield { id: job.id, error: job.lastError, since: job.blockedAt ?? entry.modRevision };
   }
 }
 

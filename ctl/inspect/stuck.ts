@@ -52,10 +52,14 @@ export async function readFailingElections(admin: Admin, namespace = ''): Promis
   return (report?.work ?? []).filter(({ fullName }) => fullName.indexOf(namespace) === 0);
 }
 
-/** Returns the problems that a member remembers of the work set with this full name, or of all if it is empty. */
-export async function readRememberedProblems(admin: Admin, workSet: string): Promise<readonly StuckWork[]> {
-  const report = await read(admin, { workSet: Buffer.from(workSet) }, {}).catch(ignore('TOO_MANY_REQUESTS'));
-  return (report?.work ?? []).filter(({ code }) => code.startsWith('items-'));
+/** Returns the problems that a member remembers of the set with this full name, or of all sets of a `kind` if it is empty. */
+export async function readRememberedProblems(
+  admin: Admin,
+  kind: 'items' | 'partitions',
+  set = '',
+): Promise<readonly StuckWork[]> {
+  const report = await read(admin, { workSet: Buffer.from(set) }, {}).catch(ignore('TOO_MANY_REQUESTS'));
+  return (report?.work ?? []).filter(({ code }) => code.startsWith(`${kind}-`));
 }
 
 /** Describes the failures of an election. */

@@ -84,7 +84,7 @@ interface Remembered {
 /** Counts the items of a set without reading them. */
 export const workSets: Recipe<WorkSetSummary> = {
   ...RECIPE,
-  remembered: (admin) => readRememberedProblems(admin, ''),
+  remembered: (admin) => readRememberedProblems(admin, 'items'),
   async read(scope, name) {
     const own = workSetPrefix(name);
     const [{ workers, revision }, memory] = await Promise.all([readWorkers(scope, own), readRemembered(scope, name)]);
@@ -182,7 +182,7 @@ function unreadableText(prefix: string | undefined): string {
 }
 
 async function readRemembered({ admin, namespace }: Scope, name: string): Promise<Remembered> {
-  const problems = await readRememberedProblems(admin, namespace + workSetPrefix(name).slice(0, -1));
+  const problems = await readRememberedProblems(admin, 'items', namespace + workSetPrefix(name).slice(0, -1));
   const failing = problems.find(({ code }) => code === 'items-failing');
   return {
     isKnown: problems.length > 0,

@@ -60,7 +60,7 @@ export function createWorkChecks(
   });
   const remembered = () => [...blockedLocks.problems(), ...outcomes.problems()];
   return {
-    work: new WorkMonitor({ node, recipes, times, clock, itemId, jobStart, lostRuns, remembered, workSets }),
+    work: new WorkMonitor({ node, recipes, times, clock, itemId, jobStart, lostRuns, remembered, outcomes, workSets }),
     outcomes,
     workSets,
   };

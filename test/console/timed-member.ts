@@ -118,5 +118,7 @@ export async function startTimedMember() {
 }
 
 export const tablesOf = ({ blocks }: Screen): Screen['blocks'] => blocks.filter((block) => block.kind === 'table');
+/** The `revision` of a bulk action that includes every job. */
+export const ANY_REVISION = `${2 ** 40}`;
 export const hang = (): Promise<never> => new Promise(() => undefined);
 export const inBackground = (work: Promise<unknown>): void => void work.catch(() => undefined);

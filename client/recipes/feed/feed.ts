@@ -1,5 +1,12 @@
 /** A watch with a durable cursor. The key `feed/NAME/cursor` also holds back the members' automatic compaction. */
-import { type CursorRecord, cursorKey, decodeCursor, encodeCursor, isCursor } from '../../../common/recipes/feed.ts';
+import {
+  type CursorRecord,
+  cursorKey,
+  feedLock,
+  decodeCursor,
+  encodeCursor,
+  isCursor,
+} from '../../../common/recipes/feed.ts';
 import { traceWork } from '../../api/tracing.ts';
 import { cmp, get, type Op, type Ownership, put, type Txn } from '../../api/txn.ts';
 import type { Watch, WatchBatch } from '../../api/watch.ts';
@@ -179,9 +186,10 @@ export class Feed {
     const label = `the feed ${JSON.stringify(this.#feed.name)}`;
     const { batchSize = Infinity, progressTimeout, stopTimeout, signal } = options;
     const feed = { ...this.#feed, label, batchSize, limits: { progressTimeout, stopTimeout } };
-    const { clock, logger, tasks } = this.#deps;
+    const { clock, logger, tasks, reports } = this.#deps;
     const backoff = new RestartBackoff();
     for (;;) {
+      const startedAt = clock.now();
       try {
         return await this.#runConsumer(feed, destination, options, backoff);
       } catch (error) {
@@ -190,6 +198,8 @@ export class Feed {
         if (options.restart !== true || ms === Infinity) throw withUnknownOutcome(error.cause);
         const source = `the consumer of ${label}`;
         reportCaught(logger, source, error.cause);
+        const failure = { error: error.cause, durationMs: clock.now() - startedAt, delayMs: ms };
+        reports?.add({ kind: 'feed-failed', name: feedLock(feed.name), token: 0, ...failure });
         logger.error(
           `${source} failed, and restarts after a backoff of ${ms} ms: ${messageOf(error.cause)}`,
           error.cause,

@@ -4,6 +4,7 @@ import { decodeJob, isFailingHead, type JobState, type StoredJob } from '../../.
 import { addition, cmp, type Condition, del, get, type Op } from '../../api/txn.ts';
 import type { CallOptions } from '../../calls/caller.ts';
 import type { TimeLeft } from '../../calls/waiting.ts';
+import type { Revision } from '../../core/ids.ts';
 import { isQuorateError } from '../../core/quorate-error.ts';
 import type { KeyValue } from '../../wire/key-value.ts';
 import { BATCH_OPS, checkName } from '../workers/worker.ts';
@@ -38,7 +39,7 @@ interface Replacement {
   readonly hold?: Hold | undefined;
 }
 
-/** Returns undefined if an earlier call has already canceled or released the job. */
+/** Returns undefined to leave the job alone, as when an earlier call has already canceled or released it. */
 type Replace = (job: StoredJob, kv: KeyValue, left: TimeLeft) => Replacement | Promise<Replacement | undefined>;
 
 /** The waiting jobs that one transaction deletes. Each takes two operations, and one more lowers the depth. */
@@ -109,28 +110,50 @@ export class QueueJobs {
     return this.#replaceById(wanted, this.#forget, options);
   }
 
-  /** Deletes the jobs of a group, and returns their number. The head goes last, so that no other job of the group starts. */
-  async deleteGroup(groupId: string, options: CallOptions): Promise<number> {
+  /**
+   * Deletes the jobs of a group that were added up to `revision`, and returns their number. The head goes last, so that no
+   * other job of the group starts.
+   */
+  async deleteGroup(groupId: string, revision: number, options: CallOptions): Promise<number> {
     const { deps, keys, prefix } = this.#store;
     const left = this.#store.timeLeft(options);
     const isOfGroup = (job: StoredJob): boolean => job.groupId === groupId;
+    const forgetIfOld: Replace = async (job, kv) =>
+      kv.modRevision <= revision || (await this.#existedAt(revision as Revision, job, left))
+        ? this.#forget(job, kv, left)
+        : undefined;
     const deleteIn = async (places: readonly string[]): Promise<number> =>
-      Number(await this.#replace(() => this.#scan(places, isOfGroup, left), this.#forget, left));
+      Number(await this.#replace(() => this.#scan(places, isOfGroup, left), forgetIfOld, left));
     const aside = `${keys.aside}${groupId}/`;
     let deleted = 0;
     for await (const { key } of deps.kv.scan({ prefix: aside }, left()))
       deleted += await deleteIn([prefix + key.slice(aside.length)]);
-    deleted += await this.#deleteWaiting(groupId, left);
+    deleted += await this.#deleteWaiting(groupId, revision, left);
     const mark = await deps.kv.get(keys.heads + groupId, left());
     if (mark === null) return deleted;
     return deleted + (await deleteIn([keys.active, keys.dead, keys.delayed, keys.ready]));
   }
 
-  /** Leaves the jobs that are added meanwhile, so that it ends beside a producer. */
-  async #deleteWaiting(groupId: string, left: TimeLeft): Promise<number> {
+  /** Whether a job of a group that has moved since `revision` already existed then. False if that is no longer known. */
+  async #existedAt(revision: Revision, { id, groupId }: StoredJob, left: TimeLeft): Promise<boolean> {
+    const { deps, keys } = this.#store;
+    const reservation = await deps.kv.get(keys.ids + id, left());
+    if (reservation !== null) return reservation.createRevision <= revision;
+    // A generated ID has no key, but is never used twice.
+    const places = [keys.active, `${keys.dead}${id}/`, `${keys.waiting}${groupId}/`, keys.delayed, keys.ready];
+    try {
+      return (await this.#scan(places, (job) => job.id === id, left, revision)) !== undefined;
+    } catch (error) {
+      if (isQuorateError(error, 'COMPACTED')) return false;
+      throw error;
+    }
+  }
+
+  /** Leaves the jobs that are added after `lastRevision` or meanwhile, so that it ends beside a producer. */
+  async #deleteWaiting(groupId: string, lastRevision: number, left: TimeLeft): Promise<number> {
     const { deps, keys } = this.#store;
     const range = { prefix: `${keys.waiting}${groupId}/` };
-    let startedAt = Infinity;
+    let startedAt = lastRevision;
     for (let deleted = 0; ;) {
       const { entries, revision } = await deps.kv.list(range, { ...left(), limit: DELETED_JOBS_MAX });
       startedAt = Math.min(startedAt, revision);
@@ -232,10 +255,11 @@ export class QueueJobs {
     places: readonly string[],
     matches: (job: StoredJob) => boolean,
     left: TimeLeft,
+    revision?: Revision,
   ): Promise<KeyValue | undefined> {
     const { deps, keys } = this.#store;
     const snapshot = places.length > 1 && {
-      revision: (await deps.txn().then(get(keys.depth)).commit(left())).revision,
+      revision: revision ?? (await deps.txn().then(get(keys.depth)).commit(left())).revision,
     };
     for (const prefix of places)
       for await (const kv of deps.kv.scan({ prefix }, { ...left(), ...snapshot }))

@@ -335,9 +335,12 @@ export class Queue<Input, Output = Input> {
    * Deletes all jobs of a group as `cancel` does, and returns their number. It is not atomic: jobs can run or be added
    * meanwhile, and after a timeout, a second call deletes the rest.
    */
-  async cancelGroup(group: string, options: CallOptions = {}): Promise<number> {
+  async cancelGroup(group: string, options?: CallOptions): Promise<number>;
+  /** @internal Leaves the jobs that were added after `revision`. */
+  async cancelGroup(group: string, options: CallOptions, revision: number | undefined): Promise<number>;
+  async cancelGroup(group: string, options: CallOptions = {}, revision = Infinity): Promise<number> {
     checkOptions('queue.cancelGroup', options, CALL_OPTIONS);
-    return this.#jobs.deleteGroup(checkedGroupId(group), options);
+    return this.#jobs.deleteGroup(checkedGroupId(group), revision, options);
   }
 
   /**

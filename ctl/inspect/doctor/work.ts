@@ -35,7 +35,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
   'schedule-failing': {
     subject: 'schedule',
     describe: ({ name, short, count, client, error }) => ({
-      headline: `schedule ${short} failed ${count} times in a row`,
+      // The count ends at the start of the schedule's history.
+      headline: `schedule ${short} failed at least ${count} times in a row`,
       what: `the last ${count} runs of the schedule ${name} failed, most recently${client && ` on ${client}`}: ${error || 'the run was lost'}`,
       effect: 'the job is not being done',
       advice: `${suggest('cron history', [name])} shows the error of each run`,
@@ -143,15 +144,23 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   'feed-stalled': {
     subject: 'feed',
-    describe: ({ name, short, client, age }) => ({
-      headline: `feed ${short} is stalled`,
-      what: `changes have waited for the feed ${name} for ${age}: ${client ? `its consumer ${client} has not finished a batch` : 'it has no consumer'}`,
-      effect:
-        'the destination of the feed is out of date. Once the changes are compacted, the consumer needs a new snapshot',
-      advice: client
-        ? 'check that process, and restart it if its function hangs. If its batches are only slow, set a lower batchSize'
-        : `start a consumer. If the feed is no longer used: ${suggest('feeds reset', [name])}`,
-    }),
+    describe: ({ name, short, client, error, age }) => {
+      const headline = `feed ${short} is stalled`;
+      const effect =
+        'the destination of the feed is out of date. Once the changes are compacted, the consumer needs a new snapshot';
+      if (error !== '') {
+        const what = `the feed ${name} has not advanced for ${age}, and its consumer ${client} has failed: ${error}`;
+        return { headline, what, effect, advice: 'fix the cause of the error. The consumer retries by itself' };
+      }
+      return {
+        headline,
+        what: `changes have waited for the feed ${name} for ${age}: ${client ? `its consumer ${client} has not finished a batch` : 'it has no consumer'}`,
+        effect,
+        advice: client
+          ? 'check that process, and restart it if its function hangs. If its batches are only slow, set a lower batchSize'
+          : `start a consumer. If the feed is no longer used: ${suggest('feeds reset', [name])}`,
+      };
+    },
   },
   'partitions-unowned': {
     subject: 'partition-set',

@@ -114,10 +114,11 @@ export class FailingWork {
     }
   }
 
-  /** Returns one problem for each election and partition set, with the newest failure. */
-  problems(now: number): readonly StuckWork[] {
+  /** Returns one problem for each election and partition set, with the newest failure, or only for the one with this prefix. */
+  problems(now: number, only?: ByteString): readonly StuckWork[] {
     const state = this.#state();
     return [...this.#groups.values()].flatMap((group): readonly StuckWork[] => {
+      if (only !== undefined && only !== `${group.name}/`) return [];
       const failing = group.kind === 'item' ? [] : failingOf(state, group, now);
       const [newest] = failing.toSorted((a, b) => b.series.newest.endedAt - a.series.newest.endedAt);
       if (newest === undefined) return [];

@@ -33,6 +33,7 @@ export function recordRun(failing: FailingWork, state: PieceState, outcome: Repo
     case 'item-stalled':
     case 'job-stalled':
     case 'job-hanging':
+    case 'feed-failed':
     case 'waits-timed-out':
       return;
   }

@@ -3,9 +3,9 @@
  * may become the leader that exports the metrics, so a member forwards each outcome to all its peers. Outcomes bypass
  * the log and are sent once: work that keeps failing is reported again.
  */
-import { PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import { FEED_LAYOUT, PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
 import { OUTCOMES_MAX } from '../../../common/work-outcomes.ts';
-import { byteStringFrom } from '../../lib/bytes.ts';
+import { type ByteString, byteStringFrom } from '../../lib/bytes.ts';
 import type { Clock } from '../../lib/clock.ts';
 import type { RaftNode } from '../../node/raft-node.ts';
 import type { Caller } from '../../state/model/caller.ts';
@@ -15,6 +15,7 @@ import type { LostHolder } from '../diagnosis/lost-locks.ts';
 import { PeriodicTask } from '../periodic-task.ts';
 import type { BlockedLocks } from './blocked-locks.ts';
 import type { ExpiredRuns } from './expired-runs.ts';
+import { FailingFeeds } from './failing-feeds.ts';
 import type { FailingWork } from './failing-work.ts';
 import { HungJobs } from './hung-jobs.ts';
 import { type ReportedOutcome, pieceOf, subjectOf } from './outcome.ts';
@@ -51,6 +52,7 @@ export class ReportedWork extends PeriodicTask {
   readonly #deps: ReportedWorkDeps;
   readonly #stalls = new RecentStalls();
   readonly #hungJobs = new HungJobs();
+  readonly #feeds: FailingFeeds;
   #unsent: ReportedOutcome[] = [];
   /** The returned terms of healthy elections. A peer may know of a failure, so they get the room that `#unsent` leaves. */
   #unsentHealthy: ReportedOutcome[] = [];
@@ -58,6 +60,7 @@ export class ReportedWork extends PeriodicTask {
   constructor(deps: ReportedWorkDeps) {
     super(deps.clock, () => INTERVAL_MS);
     this.#deps = deps;
+    this.#feeds = new FailingFeeds(deps.state);
   }
 
   /** Ignores the outcomes of work that `caller` has no permission to do. */
@@ -78,7 +81,13 @@ export class ReportedWork extends PeriodicTask {
 
   problems(): readonly StuckWork[] {
     const now = this.#deps.clock.now();
-    return [...this.#deps.failing.problems(now), ...this.#stalls.problems(now), ...this.#hungJobs.problems(now)];
+    return [...this.failures(), ...this.#stalls.problems(now), ...this.#hungJobs.problems(now)];
+  }
+
+  /** Returns the elections, partition sets and feeds that keep failing, or only the one with this prefix. */
+  failures(only?: ByteString): readonly StuckWork[] {
+    const now = this.#deps.clock.now();
+    return [...this.#deps.failing.problems(now, only), ...this.#feeds.problems(now, only)];
   }
 
   protected check(): void {
@@ -88,6 +97,7 @@ export class ReportedWork extends PeriodicTask {
     failing.observe(now);
     this.#stalls.forgetOld(now);
     this.#hungJobs.forgetOld(now);
+    this.#feeds.forgetOld(now);
     const healthy = keepRare(this.#unsentHealthy.splice(0), FORWARDED_MAX - this.#unsent.length, kindAndGroupOf);
     const outcomes = [...this.#unsent.splice(0), ...healthy];
     if (outcomes.length === 0) return;
@@ -110,6 +120,7 @@ export class ReportedWork extends PeriodicTask {
     recordRun(failing, state(), outcome, now);
     if (isStall(outcome)) this.#stalls.add(outcome, now);
     if (outcome.kind === 'job-hanging') this.#hungJobs.add(outcome, now);
+    if (outcome.kind === 'feed-failed') this.#feeds.add(outcome, now);
     if (outcome.kind === 'waits-timed-out') blockedLocks.timedOutLocally(outcome);
   }
 }
@@ -138,7 +149,7 @@ function holderOf(outcome: ReportedOutcome): LostHolder {
 
 /** Without this check, a finding could name another object than the one whose permission was checked. */
 function hasDirectory(outcome: ReportedOutcome): boolean {
-  const { name } = outcome;
-  const directory = DIRECTORIES[subjectOf(outcome)];
+  const { kind, name } = outcome;
+  const directory = kind === 'feed-failed' ? FEED_LAYOUT.directory : DIRECTORIES[subjectOf(outcome)];
   return directory === undefined || name.slice(0, name.lastIndexOf('/') + 1).endsWith(directory);
 }

@@ -24,6 +24,7 @@ import { checkGroups } from './group-check.ts';
 import { checkPartitions } from './partitions-check.ts';
 import { checkQueue } from './queue-check.ts';
 import { checkQueueSchedules, type ScheduleSearch } from './queue-schedule-check.ts';
+import type { ReportedWork } from './reported-work.ts';
 import { checkSchedule, type Losses } from './schedule-check.ts';
 import { type ItemId, SEARCHED_KEYS_MAX, UnownedItems } from './unowned-items.ts';
 import type { WorkSetWatch } from './work-set-watch.ts';
@@ -43,6 +44,7 @@ export interface WorkMonitorDeps {
   readonly lostRuns: Losses;
   /** The problems that leave no trace in the state, and that the member has remembered. Default: none. */
   readonly remembered?: () => readonly StuckWork[];
+  readonly outcomes?: Pick<ReportedWork, 'failures'>;
   readonly workSets?: Pick<WorkSetWatch, 'problems' | 'failures'>;
 }
 
@@ -59,7 +61,7 @@ export interface WorkQuery {
   readonly caller?: Caller;
   /** Checks only this feed, such as `shop/feed/search`. */
   readonly feed?: ByteString | undefined;
-  /** Returns only the failures and the dead workers of this work set, such as `shop/work-sets/hub`, or of all if it is empty. */
+  /** Returns only the failures and the dead workers of this work set or partition set, such as `shop/work-sets/hub`, or of all if it is empty. */
   readonly workSet?: ByteString | undefined;
   /** Checks only the elections. */
   readonly electionsOnly?: boolean;
@@ -96,7 +98,7 @@ export class WorkMonitor {
 
   async #check(query: WorkQuery): Promise<WorkReport> {
     const { caller = MEMBER, feed, workSet, electionsOnly, deadline = Infinity } = query;
-    const { node, recipes, times, clock, itemId, lostRuns, workSets, remembered = () => [] } = this.#deps;
+    const { node, recipes, times, clock, itemId, lostRuns, outcomes, workSets, remembered = () => [] } = this.#deps;
     const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at), itemId });
     const mayRead = (keys: ByteString): boolean =>
       node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
@@ -111,16 +113,21 @@ export class WorkMonitor {
       const failing = workSets?.failures(only) ?? [];
       const abandoned = this.#abandoned
         .check(current(), failing, 0)
-        .filter(({ code, prefix }) => code === 'items-unowned' && (only === undefined || prefix === only));
-      return { stuck: visible([...abandoned, ...failing]), jobs, isComplete: true };
+        .filter(({ prefix }) => only === undefined || prefix === only);
+      const partitions = outcomes?.failures(only).filter(({ code }) => code === 'partitions-failing') ?? [];
+      return { stuck: visible([...abandoned, ...failing, ...partitions]), jobs, isComplete: true };
     }
     if (electionsOnly === true)
       return { stuck: visible(remembered()).filter(({ code }) => code === 'election-failing'), jobs, isComplete: true };
     if (feed === undefined) await recipes.ready();
     const search = { keysLeft: SEARCHED_KEYS_MAX.total, isComplete: true, pause: pauses(clock, deadline), mayReveal };
+    const known =
+      feed === undefined ? [...remembered(), ...(workSets?.problems() ?? [])] : (outcomes?.failures(`${feed}/`) ?? []);
+    const failingFeeds = known.filter(({ code }) => code === 'feed-stalled');
     const checks: Readonly<Record<string, Check>> = {
       [SCHEDULE_LAYOUT.directory]: (state, object) => checkSchedule(state, object, lostRuns, clock.wallTime()),
-      [FEED_LAYOUT.directory]: (state, object) => this.#feeds.check(state, object),
+      [FEED_LAYOUT.directory]: (state, object) =>
+        failingFeeds.some(({ prefix }) => prefix === object.prefix) ? [] : this.#feeds.check(state, object),
       [PARTITIONS_LAYOUT.directory]: checkPartitions,
       [WORK_SET_LAYOUT.directory]: (state, object) => this.#unowned.check(state, object, search, clock.now()),
       [QUEUE_LAYOUT.directory]: async (state, { namespace, name }) => {
@@ -135,8 +142,7 @@ export class WorkMonitor {
         ];
       },
     };
-    const known = feed === undefined ? [...remembered(), ...(workSets?.problems() ?? [])] : [];
-    const stuck = feed === undefined ? visible([...this.#abandoned.check(current(), known), ...known]) : [];
+    const stuck = visible(feed === undefined ? [...this.#abandoned.check(current(), known), ...known] : failingFeeds);
     const { machine } = node;
     for (const [directory, check] of Object.entries(checks)) {
       const listed = feed === undefined ? recipes.list(directory) : onlyFeed(directory, feed);

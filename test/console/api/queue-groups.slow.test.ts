@@ -3,10 +3,11 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { encodeConsumer, encodeJob } from '../../../common/recipes/queue.ts';
 import { requirePeer } from '../../harness/etcd.ts';
-import { hang, inBackground, startTimedMember, tablesOf } from '../timed-member.ts';
+import { ANY_REVISION, hang, inBackground, startTimedMember, tablesOf } from '../timed-member.ts';
 
 const value = z.string();
 const name = 'shop/queue/hooks';
+const revision = ANY_REVISION;
 const odd = "-it's/50%\n\x1b[2Jé";
 const stored = (id: string): Buffer => encodeJob({ id, failures: 0, losses: 0, payload: Buffer.from('""') });
 
@@ -96,11 +97,11 @@ describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
     const before = await queue.stats();
     const cancel = async (group: string) => (await ctl('queues', 'cancel-group', name, group)).code;
     expect([await cancel(''), await cancel('x'.repeat(257)), await cancel('run')]).toEqual([2, 2, 3]);
-    expect((await call('action/cancel-group', { name, group: '' })).status).toBe(400);
+    expect((await call('action/cancel-group', { name, group: '', revision })).status).toBe(400);
     expect(await queue.stats()).toEqual(before);
     await ctl('queues', 'retry', name, 'a0');
     await ctl('queues', 'discard', name, 'odd0');
-    expect((await call('action/cancel-group', { name, group: 'limited' })).status).toBe(200);
+    expect((await call('action/cancel-group', { name, group: 'limited', revision })).status).toBe(200);
     started.length = 0;
     expect(await json('queues', 'cancel-group', name, 'running')).toEqual({ group: 'running', canceled: 5 });
     const { activeJobs } = await json('queues', 'show', name);
@@ -110,13 +111,37 @@ describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
     expect(await findings()).toEqual([]);
   });
 
+  it.each([
+    ['an old job with a generated ID', undefined, 1, false, 1],
+    ['an old job with its own ID', 'own', 1, true, 1],
+    ['a new job with a generated ID', undefined, 2, false, 0],
+    ['a new job that reuses an ID', 'own', 2, false, 0],
+    ['a job of unknown age', undefined, 1, true, 0],
+  ])('are emptied as offered if the head has become %s', async (_, id, finished, isCompacted, deleted) => {
+    const { client, clock, call, screen } = await startTimedMember();
+    const app = await client('app');
+    const queue = app.queue('hooks', { value });
+    const named = { group: 'a', ...(id !== undefined && { id }) };
+    await queue.add('', { group: 'a' });
+    await queue.add('', named);
+    const { actions } = JSON.parse(JSON.stringify(await screen('queue', { name, group: 'a' })));
+    let left = finished;
+    inBackground(queue.process(() => (left -= 1) < 0 && hang()));
+    await clock.advance(1_000);
+    await queue.add('', finished === 2 ? named : { group: 'a' });
+    await clock.advance(1_000);
+    if (isCompacted) await app.kv.compact((await app.kv.put('other', '')).revision);
+    const { text } = await call('action/cancel-group', actions[0].args);
+    expect(text).toContain(`Deleted ${deleted} job`);
+  });
+
   it('can be emptied only with write permission', async () => {
     const member = await stage();
     await member.enableAuth({ reader: ['read', 'shop/'], writer: ['readwrite', 'shop/'] });
     for (const [user, status] of Object.entries({ reader: 403, writer: 200 })) {
       const { call, screen } = await member.toolsOf(user);
       expect(JSON.stringify(await screen('queue', { name })).includes('cancel-group')).toBe(user === 'writer');
-      expect((await call('action/cancel-group', { name, group: odd })).status).toBe(status);
+      expect((await call('action/cancel-group', { name, group: odd, revision })).status).toBe(status);
     }
   });
 

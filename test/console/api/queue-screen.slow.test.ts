@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { requirePeer } from '../../harness/etcd.ts';
-import { hang, inBackground, startTimedMember, tablesOf } from '../timed-member.ts';
+import { ANY_REVISION, hang, inBackground, startTimedMember, tablesOf } from '../timed-member.ts';
 
 const value = z.string();
 const name = 'shop/queue/mail';
@@ -96,7 +96,8 @@ describe.runIf(requirePeer('quorate'))('the view of a queue', () => {
 
   it('retries, discards and releases jobs', async () => {
     const { call, json, queue, started, clock } = await stage();
-    const act = async (action: string, args = {}) => (await call(`action/${action}`, { name, ...args })).status;
+    const act = async (action: string, args = {}) =>
+      (await call(`action/${action}`, { name, revision: ANY_REVISION, ...args })).status;
     expect([await act('discard-dead-letter', { job: 'b' }), await act('discard-dead-letter', { job: 'b' })]).toEqual([
       200, 404,
     ]);
@@ -122,7 +123,7 @@ describe.runIf(requirePeer('quorate'))('the view of a queue', () => {
       const found = [await call('view/queue', { name }), await call('view/queue', { name, search: 'hung' })];
       for (const [index, action] of ACTIONS.entries()) {
         const args = [{ job: 'b' }, { job: 'c' }, { error: 'bounce' }, {}, { job: 'hung' }][index];
-        found.push(await call(`action/${action}`, { name, ...args }));
+        found.push(await call(`action/${action}`, { name, revision: ANY_REVISION, ...args }));
       }
       return found.map(({ status }) => status);
     };

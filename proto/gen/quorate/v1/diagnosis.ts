@@ -416,9 +416,9 @@ export interface StuckRequest {
     | boolean
     | undefined;
   /**
-   * The full name of a work set, such as `shop/work-sets/connectors`. Empty selects every work set. The response then has
-   * only `items-unowned` for a set whose workers have died, and `items-failing`, even if they are no finding yet. Its `items`
-   * are those without a stored failure.
+   * The full name of a work set or partition set, such as `shop/work-sets/connectors`. Empty selects every set. The response
+   * then has only `items-unowned` or `partitions-unowned` for a set whose workers have died, and `items-failing`, even if they
+   * are no finding yet, and `partitions-failing`. The `items` of `items-failing` are those without a stored failure.
    */
   workSet?: Buffer | undefined;
 }
@@ -447,7 +447,7 @@ export interface StuckWork {
    *   groups-blocked      dead letters or failing jobs block `count` groups of a queue
    *   group-backlog       `count` jobs wait in deep groups of a queue
    *   queue-schedules-overdue  `count` schedules of a queue add no job. The error of each item is the reason
-   *   feed-stalled        changes wait for a feed whose cursor does not advance
+   *   feed-stalled        changes wait for a feed whose cursor does not advance, or its consumer keeps failing with `error`
    *   partitions-unowned  `count` partitions of a set have no owner
    *   partitions-failing  the runs of `count` partitions of a set keep failing
    *   items-unowned       `count` items of a work set have no worker

@@ -35,10 +35,11 @@ export interface WorkOutcome {
    *   item-failed, item-returned, item-stalled: the same three for an item of a work set
    *   job-stalled        the client aborted the stalled callback of a queue's job
    *   job-hanging        a job has made no progress for `duration_ms`, and other jobs wait behind it. It is repeated each minute
+   *   feed-failed        the function or sink of a feed ended with an error, and its consumer restarts after `delay_ms`
    *   waits-timed-out    `count` calls have timed out within the client, behind its own holder of a lock
    */
   kind: string;
-  /** The full name of the lock, election, queue or set, such as `shop/queue/mail`. At most 1,024 bytes. */
+  /** The full name of the lock, election, queue, feed or set, such as `shop/queue/mail`. At most 1,024 bytes. */
   name: Buffer;
   /** The index of the partition. */
   partition: number;
@@ -52,7 +53,7 @@ export interface WorkOutcome {
   error: string;
   /** The name of the client. A member keeps the first 200 characters. */
   client: string;
-  /** How long the next run of a partition or item is delayed on purpose, by a backoff or `rebalanceDelay`. */
+  /** How long the next run of a partition, item or feed is delayed on purpose, by a backoff or `rebalanceDelay`. */
   delayMs?:
     | number
     | undefined;
