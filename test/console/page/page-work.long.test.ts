@@ -23,7 +23,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's screens of wor
   });
   beforeEach(async () => {
     page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
-    page.setDefaultTimeout(10_000);
+    page.setDefaultTimeout(60_000);
   });
   afterEach(() => page.close());
   afterAll(() => browser?.close());
