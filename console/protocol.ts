@@ -31,6 +31,8 @@ export interface Action {
   readonly typed?: string;
   /** A value that the user edits in the dialog. The page sends the result as the argument `value`. */
   readonly content?: string;
+  /** Whether `content` is JSON. The page then asks before it sends a result that is not. */
+  readonly isJson?: boolean;
 }
 
 export interface Table {
@@ -51,7 +53,7 @@ export interface Notice {
   readonly lines: readonly Cell[];
 }
 
-/** A problem. The page shows the title and the subjects, and the rest on demand. Backticks enclose code. */
+/** A problem. Unless it is critical, the page shows the details only on demand. Backticks enclose code. */
 export interface FindingBlock {
   readonly kind: 'finding';
   /** Keeps the details open while the screen is refreshed. */
@@ -114,7 +116,10 @@ export type Block =
   | { readonly kind: 'value'; readonly content: string }
   | { readonly kind: 'diff'; readonly title: string; readonly before: string; readonly content: string };
 
-/** A search field, or a choice if it has `options`. Its value is the route's parameter `name`. */
+/**
+ * A search field, or a choice if it has `options`. Its value is the route's parameter `name`. Of the route's other
+ * parameters, a search keeps only those that select the screen: `name`, `namespace` and `view`.
+ */
 export interface Filter {
   readonly name: string;
   readonly label: string;

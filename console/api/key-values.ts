@@ -1,6 +1,7 @@
 /** Turns a key's value into text for viewing, comparing and editing, without changing or hiding any of its bytes. */
 import { StringDecoder } from 'node:string_decoder';
 import { escapeMultiline, formatBytes, tryDecodeUtf8, usageError } from '../../ctl/inspect/index.ts';
+import { isJson } from '../json.ts';
 
 /** The part of a value that the console shows. A larger value cannot be edited. */
 export const VALUE_BYTES_MAX = 64 * 1024;
@@ -65,15 +66,6 @@ export function indentedJson(value: Buffer): string | undefined {
     if (depth > JSON_DEPTH_MAX) return undefined;
   }
   return escapeMultiline(result);
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** Returns the text for the edit dialog. It is hex unless saving the text unchanged would write the same bytes. */

@@ -13,6 +13,7 @@ import {
   tryDecodeUtf8,
   usageError,
 } from '../../ctl/inspect/index.ts';
+import { isJson } from '../json.ts';
 import type { Action, Block, Filter, Screen } from '../protocol.ts';
 import { buttons, code, facts, notice, PAGE_ROWS, pageLinks, state, table, tabs } from './blocks.ts';
 import { keyRoute, parentsOf, prefixOf, prefixRoute } from './key-routes.ts';
@@ -198,6 +199,7 @@ function editAction(
         ? 'The key was deleted. Saving creates it again, without a lease.'
         : `The value is saved only if the key is still at revision ${modRevision}. It keeps its lease.`,
     content,
+    isJson: encoding !== 'hex' && isJson(content),
   };
 }
 

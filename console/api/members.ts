@@ -122,7 +122,7 @@ async function memberOf(request: Request): Promise<{ readonly id: string; readon
 export const transferLeadership: Act = async (request) => {
   const { id, name } = await memberOf(request);
   await request.access.transferLeadership(BigInt(`0x${id}`));
-  return { done: `${name} is the leader.` };
+  return { done: `The leadership was transferred to ${name}.` };
 };
 
 export const removeMember: Act = async (request) => {

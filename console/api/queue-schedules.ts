@@ -1,6 +1,5 @@
 /** The screen of a work queue's schedules, and the actions on them. */
 import {
-  NO_CONSUMER_TEXT,
   oneLine,
   type QueueInfo,
   type QueueScheduleInfo,
@@ -84,7 +83,9 @@ function actionsOf(request: Request, { id }: QueueScheduleInfo): readonly Action
 const trigger: Act = (request) =>
   withRecipe(request.cluster, queues, request.required('name'), async ({ name, stats }, scope) => {
     const job = await triggerQueueSchedule(scope, name, request.required('schedule'));
-    return { done: `The job ${job} was added${stats.consumers === 0 ? `, but ${NO_CONSUMER_TEXT}` : ''}.` };
+    return {
+      done: `The job ${job} was added${stats.consumers === 0 ? ', but the queue had no consumer to run it' : ''}.`,
+    };
   });
 
 const remove: Act = (request) =>

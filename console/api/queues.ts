@@ -463,7 +463,7 @@ const emptyGroup: Act = (request) =>
   });
 
 export const QUEUE_ACTIONS: readonly (readonly [name: string, act: Act])[] = [
-  ['retry-dead-letter', repairOne('retryDeadLetter', 'is in the queue again')],
+  ['retry-dead-letter', repairOne('retryDeadLetter', 'was returned to the queue')],
   ['discard-dead-letter', repairOne('deleteDeadLetter', 'was discarded')],
   ['retry-dead-letters', repairAll('retryDeadLetter', 'Retried')],
   ['discard-dead-letters', repairAll('deleteDeadLetter', 'Discarded')],

@@ -18,7 +18,10 @@ import type { Action, Route, Screen } from '../protocol.ts';
 import { formatSearch, parseSearch, SEARCH_FIELDS } from './search.ts';
 
 export type View = (request: Request) => Promise<Screen>;
-/** Performs an action. Resolves with a sentence that confirms it, and with the screen to show if its own is gone. */
+/**
+ * Performs an action. Resolves with a sentence that confirms it, and with the screen to show if its own is gone. The
+ * sentence is in the past tense, because the page does not update it.
+ */
 export type Act = (request: Request) => Promise<{ readonly done: string; readonly to?: Route }>;
 
 /** The failure of an edit whose subject has changed. `retry` applies the edit to the newer state. */

@@ -171,7 +171,7 @@ export const schedule: View = async (request) => {
 export const runSchedule: Act = async (request) => {
   const { info, schedules: api } = await open(request);
   const scheduledAt = await api.trigger(info.name);
-  return { done: `A run was requested for ${scheduledAt.toISOString()}. It is pending until an instance starts it.` };
+  return { done: `A run was requested for ${scheduledAt.toISOString()}.` };
 };
 
 export const removeSchedule: Act = async (request) => {

@@ -1,17 +1,12 @@
 /** Renders the blocks of a screen. */
-import { diffLines } from 'diff';
 import type { JSX } from 'preact';
-import { useMemo } from 'preact/hooks';
 import type { Block, Cell, FindingBlock, Notice, Table } from '../protocol.ts';
 import { CellView, Icon, Prose, TextView } from './cells.tsx';
 import { Charts } from './charts.tsx';
+import { Diff } from './diff.tsx';
 import { DiagramView, TimelineView } from './graphics.tsx';
 import { hrefOf } from './routes.ts';
 
-/** A diff with more changed lines than this is shown as a complete replacement, so that it cannot freeze the page. */
-const DIFF_EDITS_MAX = 500;
-/** The unchanged lines that are shown before and after a change. */
-const CONTEXT_LINES = 3;
 /** A table cell with more characters than this wraps before the other cells do. */
 const SHORT_CELL_LENGTH_MAX = 60;
 
@@ -102,7 +97,7 @@ function FindingView({ tone, title, subjects, descriptions, effect, advice }: Fi
   return (
     <div class={`card notice finding ${tone}`}>
       <Icon tone={tone} />
-      <details>
+      <details open={tone === 'critical'}>
         <summary>{title}</summary>
         <dl>
           {Object.entries(parts).map(
@@ -184,30 +179,5 @@ function TableView({ title, columns, rows, empty, pages }: Table): JSX.Element {
         </p>
       )}
     </section>
-  );
-}
-
-export function Diff({ before, after }: { readonly before: string; readonly after: string }): JSX.Element {
-  const parts = useMemo(() => {
-    const replaced = [
-      { value: before, removed: true, added: false },
-      { value: after, removed: false, added: true },
-    ];
-    return (diffLines(before, after, { maxEditLength: DIFF_EDITS_MAX }) ?? replaced).map(
-      ({ value, added, removed }, place) => {
-        const lines = value.replace(/\n$/, '').split('\n');
-        const skipped = lines.length - 2 * CONTEXT_LINES;
-        if (!added && !removed && skipped > 1) lines.splice(CONTEXT_LINES, skipped, `... ${skipped} unchanged lines`);
-        const [Tag, sign] = added
-          ? (['ins', '+'] as const)
-          : removed
-            ? (['del', '-'] as const)
-            : (['span', ' '] as const);
-        return <Tag key={place}>{lines.map((line) => `${sign} ${line}`).join('\n')}</Tag>;
-      },
-    );
-  }, [before, after]);
-  return (
-    <pre class="card value diff">{before === after ? <span class="muted">The value is unchanged.</span> : parts}</pre>
   );
 }

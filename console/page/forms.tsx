@@ -1,15 +1,29 @@
-/** The forms of the console: the login, a screen's filters, and the confirmation of an action. */
+/** The forms of the console: the login, the logout, and a screen's filters. */
 import type { JSX } from 'preact';
-import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Action, ActionReply, Filter, Route } from '../protocol.ts';
-import { Diff, NoticeView } from './blocks.tsx';
-import { Page } from './cells.tsx';
-import { changeLogin } from './logins.ts';
-import { NO_RESPONSE, post } from './requests.ts';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Filter, Route, Tone } from '../protocol.ts';
+import { NoticeView } from './blocks.tsx';
+import { completeLogout, logIn } from './logins.ts';
 
-export function Failure({ error }: { readonly error: string | undefined }): JSX.Element {
+/** The parameters of a route that select a screen and its object. */
+const SUBJECT_PARAMS = new Set(['name', 'namespace', 'view']);
+
+/** Shows an error or a question of a form, and scrolls it into view. */
+export function Alert({
+  text,
+  tone = 'critical',
+}: {
+  readonly text: string | undefined;
+  readonly tone?: Tone;
+}): JSX.Element {
+  const alert = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    if (text !== undefined) alert.current?.scrollIntoView({ block: 'center' });
+  }, [text]);
   return (
-    <div role="alert">{error !== undefined && <NoticeView tone="critical" title={sentence(error)} lines={[]} />}</div>
+    <div ref={alert} role="alert">
+      {text !== undefined && <NoticeView tone={tone} title={sentence(text)} lines={[]} />}
+    </div>
   );
 }
 
@@ -20,7 +34,7 @@ export function sentence(text: string): string {
 export function Login({ hasDraft }: { readonly hasDraft: boolean }): JSX.Element {
   const [error, setError] = useState<string | undefined>(undefined);
   const submit = async (form: HTMLFormElement): Promise<void> => {
-    setError(await changeLogin('login', Object.fromEntries(new FormData(form))));
+    setError(await logIn(Object.fromEntries(new FormData(form))));
   };
   return (
     <main class="login">
@@ -41,11 +55,26 @@ export function Login({ hasDraft }: { readonly hasDraft: boolean }): JSX.Element
           Password
           <input name="password" type="password" autocomplete="current-password" required />
         </label>
-        <Failure error={error} />
+        <Alert text={error} />
         <button type="submit" class="primary">
           Log in
         </button>
       </form>
+    </main>
+  );
+}
+
+/** Replaces the console until the member has confirmed a logout. */
+export function Logout({ onDone }: { readonly onDone: () => void }): JSX.Element {
+  const [error, setError] = useState<string | undefined>(undefined);
+  useLayoutEffect(() => void completeLogout(setError).then(onDone), []);
+  return (
+    <main class="login">
+      <div class="card">
+        <h1>Logging out</h1>
+        <Alert text={error && `the logout failed, so you are still logged in: ${error}`} />
+        {error !== undefined && <p>Retrying. Keep this tab open, or delete the cookies of this site.</p>}
+      </div>
     </main>
   );
 }
@@ -64,13 +93,13 @@ export function Filters({
   const apply = (event: Event): void => {
     event.preventDefault();
     // Spaces around typed text are dropped. Text from the route is exact, because a link may name a key with such spaces.
-    const values = ([...new FormData(form.current ?? undefined)] as [string, string][])
-      .map(([field, value]) => [field, value === route[field] ? value : value.trim()] as const)
-      .filter(([, value]) => value !== '');
-    // The screen of one object keeps its subject.
-    const { name, namespace } = route;
-    const subject = name === undefined ? {} : { name, ...(namespace !== undefined && { namespace }) };
-    go({ ...subject, ...Object.fromEntries(values), screen: route.screen });
+    const values = ([...new FormData(form.current ?? undefined)] as [string, string][]).map(
+      ([field, value]) => [field, value === route[field] ? value : value.trim()] as const,
+    );
+    const subject = Object.entries(route).filter(([param]) => SUBJECT_PARAMS.has(param));
+    // An empty field removes its parameter, also from the subject.
+    const params = [...new Map([...subject, ...values])].filter(([, value]) => value !== '');
+    go({ ...Object.fromEntries(params), screen: route.screen });
   };
   // The fields follow the route, but a refresh of the screen must not overwrite what the user is typing.
   useLayoutEffect(() => {
@@ -107,123 +136,5 @@ export function Filters({
         <button type="submit">Search</button>
       </form>
     </search>
-  );
-}
-
-/** The contents of a dialog. */
-export interface Draft {
-  readonly action: Action;
-  /** The user's input. */
-  readonly text: string;
-  /** Whether `action.content` is a newer value than the one that the user began to edit. */
-  readonly hasConflict?: boolean;
-}
-
-interface ConfirmationProps {
-  /** The caller keeps the draft, so that it outlives the dialog when the login expires. */
-  readonly draft: Draft;
-  readonly onChange: (change: Partial<Draft>) => void;
-  readonly onFailure: () => void;
-  /** Called when the dialog has closed, with the reply if the action was done. */
-  readonly onClose: (reply: ActionReply | undefined) => void;
-}
-
-export function Confirmation({ draft, onChange, onFailure, onClose }: ConfirmationProps): JSX.Element {
-  const { action, text } = draft;
-  const { name, label, args, question, consequence, typed, content } = action;
-  const { refusal } = useContext(Page);
-  const dialog = useRef<HTMLDialogElement>(null);
-  const done = useRef<ActionReply | undefined>(undefined);
-  const [{ isBusy, error }, setProgress] = useState<{ isBusy: boolean; error?: string }>({ isBusy: false });
-  useEffect(() => dialog.current?.showModal(), []);
-  const isReady = refusal === undefined && !isBusy && (typed === undefined ? text !== content : text === typed);
-  const submit = async (): Promise<void> => {
-    if (!isReady) return;
-    setProgress({ isBusy: true });
-    const body = content === undefined ? args : { ...args, value: text };
-    const { status, reply } = await post<ActionReply>(`action/${name}`, body);
-    // The route or the login has changed meanwhile.
-    if (!dialog.current?.isConnected) return;
-    if (reply.error !== undefined) {
-      if ('retry' in reply && reply.retry !== undefined) onChange({ action: reply.retry, hasConflict: true });
-      onFailure();
-      const doubt = status === NO_RESPONSE ? ', so the action may or may not have happened' : '';
-      return setProgress({ isBusy: false, error: reply.error + doubt });
-    }
-    done.current = reply;
-    dialog.current?.close();
-  };
-  return (
-    <dialog
-      ref={dialog}
-      class="card"
-      aria-labelledby="question"
-      onClose={() => onClose(done.current)}
-      onCancel={(event) => isBusy && event.preventDefault()}
-    >
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          void submit();
-        }}
-      >
-        <h2 id="question">{question}</h2>
-        <p>{consequence}</p>
-        {refusal !== undefined && <NoticeView tone="warning" title={refusal} lines={[]} />}
-        {content !== undefined && <ValueEditor draft={draft} onChange={onChange} isBusy={isBusy} />}
-        {typed !== undefined && (
-          <label>
-            <span>
-              Type <code>{typed}</code> to confirm
-            </span>
-            <input
-              value={text}
-              onInput={({ currentTarget }) => onChange({ text: currentTarget.value })}
-              autocomplete="off"
-              autocapitalize="none"
-              spellcheck={false}
-            />
-          </label>
-        )}
-        <Failure error={error} />
-        <span class="buttons">
-          <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
-            Cancel
-          </button>
-          <button type="submit" class="primary" aria-disabled={!isReady}>
-            {content === undefined ? label : 'Save'}
-          </button>
-        </span>
-      </form>
-    </dialog>
-  );
-}
-
-function ValueEditor({
-  draft,
-  onChange,
-  isBusy,
-}: Pick<ConfirmationProps, 'draft' | 'onChange'> & { readonly isBusy: boolean }): JSX.Element {
-  const { content = '' } = draft.action;
-  return (
-    <>
-      {draft.hasConflict === true && (
-        <label>
-          Current value
-          <textarea rows={4} value={content} readOnly />
-        </label>
-      )}
-      <label>
-        New value
-        <textarea
-          rows={8}
-          value={draft.text}
-          readOnly={isBusy}
-          onInput={({ currentTarget }) => onChange({ text: currentTarget.value })}
-          spellcheck={false}
-        />
-      </label>
-      <Diff before={content} after={draft.text} />
-    </>
   );
 }

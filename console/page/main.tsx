@@ -3,24 +3,42 @@ import { type JSX, render } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Action, ActionReply, Filter, Route, Session } from '../protocol.ts';
 import { BlockView, NoticeView } from './blocks.tsx';
-import { Buttons, Page, spanText, TextView, timeText, useNow } from './cells.tsx';
-import { Confirmation, type Draft, Failure, Filters, Login, sentence } from './forms.tsx';
-import { changeLogin, onLoginChange } from './logins.ts';
+import { Buttons, Icon, Page, spanText, TextView, timeText, useNow } from './cells.tsx';
+import { Confirmation, type Draft } from './dialog.tsx';
+import { Filters, Login, Logout, sentence } from './forms.tsx';
+import { beginLogout, isLogoutPending, onLogin, onLogout } from './logins.ts';
 import { LOGIN_NEEDED, useView, type ViewState } from './requests.ts';
-import { forgetRoute, hrefOf, installShortcuts, SECTIONS, useRoute } from './routes.ts';
+import { forgetRoute, hrefOf, installScrolling, installShortcuts, SECTIONS, useRoute } from './routes.ts';
 
 const THEMES = ['system', 'light', 'dark'] as const;
+/** How long the result of an action is shown. */
+const RESULT_MS = 10_000;
+const ADVICE_LINK = { text: 'See what to do on the Overview', to: { screen: 'overview' } };
 /** For a request that the member's origin check has refused. The page and the API have the same origin in the browser. */
 const PROXY_ADVICE =
   'A reverse proxy has probably replaced the Host header. Make it pass the header on, in nginx with ' +
   '`proxy_set_header Host $http_host;` and `proxy_set_header X-Forwarded-For $remote_addr;`, or start the members with that flag.';
 
+/** A logout removes `App` with all its state at once, because the member may be slow or down. */
+function Root(): JSX.Element {
+  const route = useRoute();
+  const [isLoggingOut, setLoggingOut] = useState(isLogoutPending);
+  useLayoutEffect(
+    () =>
+      onLogout(() => {
+        forgetRoute();
+        setLoggingOut(true);
+      }),
+    [],
+  );
+  return isLoggingOut ? <Logout onDone={() => setLoggingOut(false)} /> : <App route={route} />;
+}
+
 /**
  * Shows the login form or the console. All state below `Console` belongs to one login, and ends with it. Only a draft
  * outlives an expired login, for the same user on the same screen.
  */
-function App(): JSX.Element {
-  const route = useRoute();
+function App({ route }: { readonly route: Route }): JSX.Element {
   const { state, reload, reset } = useView(route);
   const { session } = state;
   const [kept, setKept] = useState<{ readonly draft: Draft; readonly place: string } | undefined>(undefined);
@@ -29,16 +47,7 @@ function App(): JSX.Element {
   useLayoutEffect(() => {
     if (session !== undefined && draft === undefined) setKept(undefined);
   }, [session, draft]);
-  useLayoutEffect(
-    () =>
-      onLoginChange((change) => {
-        if (change === 'login') return reset({});
-        setKept(undefined);
-        forgetRoute();
-        reset({ failure: { status: LOGIN_NEEDED } });
-      }),
-    [],
-  );
+  useLayoutEffect(() => onLogin(reset), []);
   if (state.failure?.status === LOGIN_NEEDED) return <Login hasDraft={kept !== undefined} />;
   const setDraft = (next: Draft | undefined): void => setKept(next && { draft: next, place });
   return <Console key={session?.login} route={route} state={state} reload={reload} draft={draft} setDraft={setDraft} />;
@@ -57,15 +66,14 @@ interface ConsoleProps extends ScreenProps {
 
 function Console({ route, state, reload, draft, setDraft }: ConsoleProps): JSX.Element {
   const [result, setResult] = useState<{ readonly text: string; readonly href: string } | undefined>(undefined);
-  const [logoutError, setLogoutError] = useState<string | undefined>(undefined);
-  useLayoutEffect(() => {
-    setResult((old) => (old?.href === hrefOf(route) ? old : undefined));
-    setLogoutError(undefined);
-  }, [route]);
+  useLayoutEffect(() => setResult((old) => (old?.href === hrefOf(route) ? old : undefined)), [route]);
   const { session, failure, aheadMs = 0 } = state;
   const noLeader = session?.hasLeader === false ? 'Actions need a leader.' : undefined;
   const refusal = failure === undefined ? noLeader : 'The data on this screen is out of date.';
-  const ask = (action: Action): void => setDraft({ action, text: action.content ?? '' });
+  const ask = (action: Action): void => {
+    setResult(undefined);
+    setDraft({ action, text: action.content ?? '' });
+  };
   const go = (to: Route): void => {
     if (hrefOf(to) === hrefOf(route)) reload();
     else location.hash = hrefOf(to);
@@ -78,18 +86,18 @@ function Console({ route, state, reload, draft, setDraft }: ConsoleProps): JSX.E
   };
   return (
     <Page.Provider value={{ aheadMs, refusal, ask }}>
-      <Sidebar route={route} session={session} onLogout={() => void changeLogin('logout').then(setLogoutError)} />
+      <Sidebar route={route} session={session} />
       <main>
         <div role="status" class="banners">
-          {logoutError !== undefined && (
-            <Failure error={`the logout failed, so you are still logged in: ${logoutError}`} />
-          )}
-          {result?.href === hrefOf(route) && <NoticeView tone="good" title={result.text} lines={[]} />}
+          {result?.href === hrefOf(route) && <Result text={result.text} onEnd={() => setResult(undefined)} />}
           {(failure ?? state).session?.hasLeader === false && (
             <NoticeView
               tone="warning"
               title={`${session?.member} has no leader.`}
-              lines={["This page shows the member's own data, which may be stale. Actions are off."]}
+              lines={[
+                "This page shows the member's own data, which may be stale. Actions are off.",
+                ...(route.screen === 'overview' ? [] : [ADVICE_LINK]),
+              ]}
             />
           )}
           {failure !== undefined && state.screen !== undefined && <Stale {...state} />}
@@ -111,6 +119,26 @@ function Console({ route, state, reload, draft, setDraft }: ConsoleProps): JSX.E
         />
       )}
     </Page.Provider>
+  );
+}
+
+/** The result of an action soon becomes outdated, so it stays only while the tab is hidden or the pointer is on it. */
+function Result({ text, onEnd }: { readonly text: string; readonly onEnd: () => void }): JSX.Element {
+  const banner = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    const timer = setInterval(() => {
+      if (!document.hidden && !banner.current?.matches(':hover')) onEnd();
+    }, RESULT_MS);
+    return () => clearInterval(timer);
+  }, []);
+  return (
+    <div ref={banner} class="card notice good result">
+      <Icon tone="good" />
+      <p class="title">{text}</p>
+      <button type="button" onClick={onEnd}>
+        Dismiss
+      </button>
+    </div>
   );
 }
 
@@ -199,15 +227,7 @@ function countText(count: number | undefined): string {
   return count ? count.toLocaleString('en', { notation: 'compact' }) : '';
 }
 
-function Sidebar({
-  route,
-  session,
-  onLogout,
-}: {
-  readonly route: Route;
-  readonly session: Session | undefined;
-  readonly onLogout: () => void;
-}): JSX.Element {
+function Sidebar({ route, session }: { readonly route: Route; readonly session: Session | undefined }): JSX.Element {
   const [theme, setTheme] = useState(() => THEMES.find((name) => name === localStorage.getItem('theme')) ?? 'system');
   useEffect(() => {
     document.documentElement.style.colorScheme = theme === 'system' ? '' : theme;
@@ -242,7 +262,7 @@ function Sidebar({
           Theme: {theme}
         </button>
         {session?.user !== undefined && (
-          <button type="button" onClick={onLogout}>
+          <button type="button" onClick={beginLogout}>
             Log out {session.user}
           </button>
         )}
@@ -252,5 +272,6 @@ function Sidebar({
 }
 
 installShortcuts();
+installScrolling();
 document.body.replaceChildren();
-render(<App />, document.body);
+render(<Root />, document.body);

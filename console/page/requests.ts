@@ -3,7 +3,7 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Route, Screen, Session, ViewReply } from '../protocol.ts';
 import { hrefOf, setViewer } from './routes.ts';
 
-const REFRESH_MS = 2_000;
+export const REFRESH_MS = 2_000;
 /** How often a screen with a longer refresh interval checks the login and the leader. */
 const SESSION_CHECK_MS = 5_000;
 /** Longer than the time limits of the member, so that its own explanation arrives first. */
@@ -56,8 +56,8 @@ export interface LiveView {
   readonly state: ViewState;
   /** Loads the screen now, also in a hidden tab, and ignores the response to any earlier request. */
   readonly reload: () => void;
-  /** Replaces the state, and reloads. */
-  readonly reset: (state: ViewState) => void;
+  /** Clears the state, and reloads. */
+  readonly reset: () => void;
 }
 
 /** Loads the screen of `route`, and reloads it while the tab is visible. A page has one such request open at a time. */
@@ -113,8 +113,8 @@ export function useView(route: Route): LiveView {
     };
   }, [route, reloads]);
   const reload = (): void => setReloads((count) => count + 1);
-  const reset = (next: ViewState): void => {
-    setState(next);
+  const reset = (): void => {
+    setState({});
     reload();
   };
   return { state, reload, reset };

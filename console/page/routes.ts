@@ -81,6 +81,22 @@ export function useRoute(): Route {
   return route;
 }
 
+/**
+ * Scrolls to the top after a link was followed: of the list for one of its pages, and otherwise of the screen. Back and
+ * Forward keep the position that the browser restores.
+ */
+export function installScrolling(): void {
+  let clicked: HTMLAnchorElement | null = null;
+  addEventListener('click', ({ target }) => (clicked = target instanceof Element ? target.closest('a') : null));
+  addEventListener('hashchange', ({ newURL }) => {
+    if (clicked?.href === newURL) {
+      const start = clicked.closest('.pages')?.parentElement ?? document.body;
+      if (start.getBoundingClientRect().top < 0) start.scrollIntoView();
+    }
+    clicked = null;
+  });
+}
+
 /** Installs the shortcuts: `/` focuses the search field, and `g` followed by a letter opens a screen. */
 export function installShortcuts(): void {
   let previous = '';
