@@ -42,7 +42,7 @@ try {
   await page.getByRole('button', { name: 'Edit' }).click();
   await page.getByLabel('New value').fill((await page.getByLabel('New value').inputValue()).replace('20', '50'));
   await shoot('key-edit');
-  await page.keyboard.press('Escape');
+  await page.getByRole('button', { name: 'Cancel' }).click();
   await shoot('keys-size', ['keys', { view: 'size' }]);
 
   await open(page, endpoints[0] ?? '', 'overview');

@@ -132,7 +132,7 @@ describe.runIf(requirePeer('quorate'))('a screen', () => {
     const name = 'shop/queue/reports';
     const route = { screen: 'queue', name, view: 'schedules' };
     for (const id of ['a', 'b']) await app.queue('reports').schedule(id, HOURLY, 'job');
-    expect((await call('action/trigger-queue-schedule', { name, schedule: 'a' })).text).toContain('has no consumer');
+    expect((await call('action/trigger-queue-schedule', { name, schedule: 'a' })).text).toContain('had no consumer');
     expect((await ctl('queues', 'trigger', name, 'b')).errors).toContain('has no consumer');
     expect(await text(route)).toMatch(/has no consumer.*Pending job.*schedule:a:[^"]+:triggered/);
     expect(await text({ ...route, from: ` ${name}/schedules/b/1 ` })).toMatch(/"rows":\[\{"id":"b"/);

@@ -269,6 +269,8 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await page.getByRole('alert').getByText('has changed since you loaded it').waitFor();
     expectStatus(/409/);
     await page.keyboard.press('Escape');
+    await expectAccessible();
+    await press(button('Discard the edit'));
     expect(await value()).toBe('theirs');
     await visit('key', { key: 'maintenance', format: 'hex' });
     expect(await text()).toContain('74 68 65 69 72 73');

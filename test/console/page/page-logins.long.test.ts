@@ -118,13 +118,26 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the logins of the console', 
     expect(await everything(page)).not.toMatch(TRACES);
   });
 
-  it('reports a failed logout, and keeps the user logged in', async () => {
-    await context.setOffline(true);
+  it('clears all tabs before the member has responded to a logout', async () => {
+    await startDraft();
+    const other = await tab(...SECRET);
+    await context.route('**/api/logout', () => undefined);
+    await button(other, 'Log out root').click();
+    for (const one of [page, other]) await expect.poll(() => everything(one)).not.toMatch(TRACES);
+  });
+
+  it('reports a failed logout, and completes it when the member is back, also after a reload', async () => {
+    await context.route('**/api/logout', (route) => route.abort());
     await button(page, 'Log out root').click();
-    await page.getByRole('alert').getByText('The logout failed').waitFor();
-    await context.setOffline(false);
+    const failure = page.getByRole('alert').getByText('no response from the member');
+    await failure.waitFor();
+    expect(await everything(page)).not.toMatch(TRACES);
+    await page.screenshot({ path: '/tmp/w/page-logout.png' }); // SHOT
     await page.reload();
-    await page.locator('pre', { hasText: 'hunter2' }).waitFor();
-    expect(await button(page, 'Log out root').count()).toBe(1);
+    await failure.waitFor();
+    await context.unrouteAll();
+    await expectLoginForm(page);
+    expect(await context.cookies()).toEqual([]);
+    await logIn(page, 'reader');
   });
 });
