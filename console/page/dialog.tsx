@@ -12,7 +12,7 @@ import { NO_RESPONSE, post } from './requests.ts';
 /** The steps that the user must confirm during an edit. */
 const DOUBTS = {
   discard: { warning: 'Your edit has not been saved.', label: 'Discard the edit' },
-  save: { warning: 'The current value is JSON, but the new value is not valid JSON.', label: 'Save anyway' },
+  save: { warning: 'Unlike the current value, the new value is not valid JSON.', label: 'Save anyway' },
 } as const;
 
 /** The contents of a dialog. */
