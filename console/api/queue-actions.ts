@@ -153,7 +153,7 @@ const emptyGroup: Act = (request) =>
       throw explainLimit(request, error);
     });
     const left = countJobs(await (await queueOf(scope, name)).stats({ group }));
-    const rest = left === 0 ? '' : ` The group still has ${pluralize(left, 'job')}.`;
+    const rest = left === 0 ? '' : ` The group still had ${pluralize(left, 'job')}.`;
     return {
       done: `Deleted ${pluralize(count, 'job')}.${rest}`,
       to: request.to('queue', { name: request.text('name') }),
