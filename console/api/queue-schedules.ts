@@ -1,6 +1,5 @@
 /** The screen of a work queue's schedules, and the actions on them. */
 import {
-  NO_CONSUMER_TEXT,
   oneLine,
   type QueueInfo,
   type QueueScheduleInfo,
@@ -16,6 +15,7 @@ import {
 import type { Action, Cell, Screen } from '../protocol.ts';
 import { buttons, code, LIST_REFRESH_MS, notice, PAGE_ROWS, pageLinks, state, table } from './blocks.ts';
 import type { Act, Request } from './request.ts';
+import { nextRun } from './schedules.ts';
 import { formatSearch, keyUnder, parseSearch } from './search.ts';
 
 const NO_CONSUMER = notice('warning', 'The queue has no consumer.', 'No job runs until a consumer starts.');
@@ -35,14 +35,14 @@ export async function scheduleScreen(request: Request, scope: Scope, queue: Queu
     rows: schedules,
     id: ({ id }) => id,
     pages: pageLinks(request, next && formatSearch(next)),
-    empty: 'This page has no schedules.',
+    empty: 'The queue has no schedules.',
     example: "await queue.schedule('report', { every: 3_600_000 }, job)",
     columns: {
       ID: ({ id }) => code(id),
       Rule: (schedule) => code(timingText(schedule) ?? ''),
       'Time zone': ({ timezone }) => timezone,
       Group: ({ group }) => group && code(oneLine(group), request.to('queue', { name, group })),
-      'Next due time': (schedule) => (schedule.next === undefined ? 'never' : { at: schedule.next.getTime() }),
+      'Next due time': dueCell,
       Postponed: ({ delay, reason }) => reason && state(delay === 'earlier-job' ? 'neutral' : 'warning', reason),
       ...(schedules.some(({ pendingJob }) => pendingJob !== undefined) && {
         'Pending job': ({ pendingJob: job }: QueueScheduleInfo) =>
@@ -58,6 +58,12 @@ export async function scheduleScreen(request: Request, scope: Scope, queue: Queu
     refreshMs: LIST_REFRESH_MS,
     blocks: [...(queue.stats.consumers === 0 ? [NO_CONSUMER] : []), rows],
   };
+}
+
+/** A schedule that only waits for its own job is healthy, and so not overdue. */
+function dueCell({ next, delay }: QueueScheduleInfo): Cell {
+  if (next !== undefined && delay === 'earlier-job') return { at: next.getTime() };
+  return nextRun(next) ?? 'never';
 }
 
 function actionsOf(request: Request, { id }: QueueScheduleInfo): readonly Action[] {
@@ -76,7 +82,7 @@ function actionsOf(request: Request, { id }: QueueScheduleInfo): readonly Action
       args,
       question: `Remove the schedule ${id}?`,
       consequence: 'The schedule and its value are deleted. A job that it has already added stays.',
-      typed: request.text('name'),
+      typed: formatSearch(id),
     },
   ];
 }
@@ -84,7 +90,9 @@ function actionsOf(request: Request, { id }: QueueScheduleInfo): readonly Action
 const trigger: Act = (request) =>
   withRecipe(request.cluster, queues, request.required('name'), async ({ name, stats }, scope) => {
     const job = await triggerQueueSchedule(scope, name, request.required('schedule'));
-    return { done: `The job ${job} was added${stats.consumers === 0 ? `, but ${NO_CONSUMER_TEXT}` : ''}.` };
+    return {
+      done: `The job ${job} was added${stats.consumers === 0 ? ', but the queue had no consumer to run it' : ''}.`,
+    };
   });
 
 const remove: Act = (request) =>
