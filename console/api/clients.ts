@@ -70,7 +70,7 @@ async function connectionBlocks(
     [...new Set([...locks.map(({ lease }) => lease), ...granted, ...renewed])].filter((lease) => lease !== 0n),
     'leases',
   );
-  const empty = 'The client has granted no lease that still exists.';
+  const empty = 'No lease of this client is known.';
   const own = watches.map((one) => ({ ...one, streams: one.streams.filter((stream) => stream.client === name) }));
   return [
     await leaseTable(request, rows, { title: 'Leases, with its jobs, partitions and registrations', pages, empty }),

@@ -166,6 +166,19 @@ describe('the listings of quoratectl', () => {
       expect((await ctl(line, 'tenant')).errors).toMatch(/permission/i);
   });
 
+  it('lists and counts the keys of separate permissions, also over several pages', async () => {
+    const { users, roles } = root.admin;
+    await roles.add('ranges');
+    for (const range of [{ start: 'bulk/1', end: 'bulk/3' }, 'bulk/4-absent', 'bulk/5'])
+      await roles.grantPermission('ranges', 'read', range);
+    await users.add('ranges', 'secret');
+    await users.grantRole('ranges', 'ranges');
+    const all = Array.from({ length: BULK_KEYS }, (_, at) => `bulk/${at}`);
+    const readable = all.filter((key) => /^bulk\/([12]|5$)/.test(key)).toSorted();
+    expect(await json('ls', 'ranges')).toMatchObject({ entries: [{ name: 'bulk/', keys: readable.length }] });
+    expect((await ctl('ls bulk -o raw', 'ranges')).output).toBe(`${readable.join('\n')}\n`);
+  });
+
   it('prints the same history from the index as from a watch, also after a compaction', async () => {
     const lease = await root.lease.grant({ ttl: 60_000 });
     await root.kv.put('h', '1');

@@ -37,6 +37,11 @@ describe('mergeEvents', () => {
     ]);
   });
 
+  it('lists a lost lock once, although release 0.11 omits its lease', () => {
+    const named = (names: string): Given => [1, 'grant-revoked', 'lost', { logIndex: 5, names }];
+    expect(merged({ a: [named('token 1, lease 1')], b: [named('token 1')] })).toEqual(['1 a,b: lost']);
+  });
+
   it('lists an election once, although each member words it differently or learns of it after a restart', () => {
     expect(
       merged({
