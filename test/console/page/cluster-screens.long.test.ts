@@ -58,7 +58,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's screens of the
     await logIn(page, 'ann');
     await expect.poll(text).toMatch(/Client\s+billing\s+User\s+ann/);
     const [root, bob] = [await toolsOf('root'), await toolsOf('bob')];
-    expect((await root.ctl('leases', 'show', lease.id)).output).toMatch(/client\s+billing\s+user\s+ann/);
+    expect((await root.ctl('leases', 'show', lease.id)).output).toMatch(/client:\s+billing\s+user:\s+ann/);
     expect(JSON.stringify(await root.screen('leases', { search: 'ann' }))).toContain(lease.id);
     expect(JSON.stringify(await bob.screen('lease', { lease: lease.id }))).not.toMatch(/billing|"ann"/);
     expect(JSON.stringify(await bob.screen('leases', { search: 'billing' }))).not.toContain(lease.id);
@@ -118,10 +118,10 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's screens of the
     await confirm('Force release');
     await expect.poll(() => page.locator('.banners').innerText()).toContain('lock-delay of 45s');
     await clock.advance(15_500);
-    await expect.poll(() => row('in lock-delay').innerText()).toMatch(/for 3\ds/);
-    expect((await ctl('locks', 'show', 'shop/mutex/stock')).output).toMatch(/delay ends in\s+3\ds/);
+    await expect.poll(() => row('in lock-delay').innerText()).toMatch(/for 29s/);
+    expect((await ctl('locks', 'show', 'shop/mutex/stock')).output).toMatch(/delay ends in:\s+29s/);
     await open(page, url, 'locks');
-    expect(await row('stock').innerText()).toMatch(/lock-delay for 3\ds/);
+    expect(await row('stock').innerText()).toMatch(/lock-delay for 29s/);
   });
 
   describe('with three members', () => {
