@@ -349,7 +349,9 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       for (const address of allScreens(demo)) {
         const { status, text } = await view(address, outsider);
         const lists = ['schedules', 'services', 'partitions', 'work-sets', 'queues', 'feeds'];
-        const isOpen = ['overview', 'members', 'locks', 'leases', 'events', 'client', ...lists].includes(address[0]);
+        const isOpen = ['overview', 'members', 'locks', 'keys', 'leases', 'events', 'client', ...lists].includes(
+          address[0],
+        );
         expect(status, address[0]).toBe(isOpen ? 200 : 403);
         // An error repeats the name that was requested.
         if (address[1] === undefined) expect(text, address[0]).not.toContain('-hidden');

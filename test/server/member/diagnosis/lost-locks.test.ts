@@ -132,7 +132,7 @@ describe('LostLocks', () => {
       'lock lost',
       { lock: 'mutex/a', client: 'worker', token: 7, cause: 'forced', user: 'ann' },
     ]);
-    expect(events.after(0)[0]?.names).toBe('"mutex/a", token 7, client "worker", by "ann"');
+    expect(events.after(0)[0]?.names).toBe('"mutex/a", token 7, client "worker", lease 0000000000000001, by "ann"');
     expect(lines[1]?.[1]?.['lock']).toBe(`${'x'.repeat(200)}...`);
   });
 

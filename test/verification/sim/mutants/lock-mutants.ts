@@ -57,7 +57,7 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     name: 'locks: revocation by an operator skips the lock-delay',
     focus: lockDrillWith({ fault: 'revocation', ...DELAYED_WORK }),
     hazard: 'The next holder starts beside the holder whose lease was revoked.',
-    replacements: [{ file: 'member/lease-member.ts', find: ', ...(isForced && { isForced }) }', replace: ' }' }],
+    replacements: [{ file: 'member/lease-member.ts', find: 'isForced: true as const, sender', replace: 'sender' }],
   },
   {
     name: 'locks: no catch-up after a reconnect',
