@@ -89,7 +89,7 @@ export function installScrolling(): void {
   let clicked: HTMLAnchorElement | null = null;
   addEventListener('click', ({ target }) => (clicked = target instanceof Element ? target.closest('a') : null));
   addEventListener('hashchange', ({ newURL }) => {
-    if (clicked?.href === newURL) {
+    if (clicked !== null && clicked.href === newURL) {
       const start = clicked.closest('.pages')?.parentElement ?? document.body;
       if (start.getBoundingClientRect().top < 0) start.scrollIntoView();
     }

@@ -79,7 +79,6 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the feedback of the console'
     await confirm(last);
     expect(await isInView(page.getByText('was added'))).toBe(true);
     expect(await isInView(page.locator('h1'))).toBe(false);
-    await page.screenshot({ path: '/tmp/w/page-result.png' }); // SHOT
     await last.click();
     await expect.poll(banners).toBe('');
   });
@@ -115,7 +114,6 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the feedback of the console'
     await edit('json', '{"a":1}', '{"a":1,}');
     await button(page, 'Save').click();
     await page.getByRole('alert').getByText('not valid JSON').waitFor();
-    await page.screenshot({ path: '/tmp/w/page-json.png' }); // SHOT
     // A repeated key press does not answer the question with yes.
     await page.keyboard.press('Enter');
     await button(page, 'Save').click();
@@ -145,7 +143,6 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the feedback of the console'
       expect(shown.isWellFormed()).toBe(true);
     };
     await expectChanges();
-    await page.screenshot({ path: '/tmp/w/page-diff.png' }); // SHOT
     await button(page, 'Save').click();
     await page.getByText('The value was saved').waitFor();
     await visit('key', { key: 'long', tab: 'history' });
@@ -170,9 +167,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the feedback of the console'
     cluster.members[1]?.kill();
     await visit('keys');
     await page.getByText('has no leader').waitFor();
-    await page.screenshot({ path: '/tmp/w/page-leader.png' }); // SHOT
     await page.locator('.banners').getByRole('link').click();
     await page.locator('.finding.critical', { hasText: 'no leader' }).getByText('What to do').waitFor();
-    await page.screenshot({ path: '/tmp/w/page-advice.png' }); // SHOT
   });
 });

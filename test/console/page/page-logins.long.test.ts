@@ -132,7 +132,6 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the logins of the console', 
     const failure = page.getByRole('alert').getByText('no response from the member');
     await failure.waitFor();
     expect(await everything(page)).not.toMatch(TRACES);
-    await page.screenshot({ path: '/tmp/w/page-logout.png' }); // SHOT
     await page.reload();
     await failure.waitFor();
     await context.unrouteAll();
