@@ -153,9 +153,9 @@ const emptyGroup: Act = (request) =>
       throw explainLimit(request, error);
     });
     const left = countJobs(await (await queueOf(scope, name)).stats({ group }));
-    const rest = left === 0 ? '' : ` The group still has ${pluralize(left, 'job')}.`;
+    const rest = left === 0 ? '' : `, and left ${pluralize(left, 'job')} in the group`;
     return {
-      done: `Deleted ${pluralize(count, 'job')}.${rest}`,
+      done: `Deleted ${pluralize(count, 'job')}${rest}.`,
       to: request.to('queue', { name: request.text('name') }),
     };
   });

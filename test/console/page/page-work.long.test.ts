@@ -2,6 +2,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { JobOptions } from '../../../client/index.ts';
+import { InProcessServer } from '../../../server/rpc/call/in-process.ts';
 import { requirePeer } from '../../harness/etcd.ts';
 import { type Address, button, launch, open } from '../browser.ts';
 import { everyTenSeconds, failWith, stageDeadWorker } from '../incidents.ts';
@@ -120,7 +121,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's screens of wor
     expect(await resultOf()).toMatch(/Retried 500 jobs.*repeat it/);
     await visit('queue', { name });
     await button(page, 'Discard all').first().click();
-    expect(await resultOf(name)).toMatch(/Discarded 500 jobs\.\s*$/);
+    expect(await resultOf(name)).toMatch(/Discarded 500 jobs\.$/m);
     expect(await queue.stats()).toMatchObject({ dead: 0, ready: 500 });
   });
 
@@ -135,18 +136,19 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's screens of wor
   });
 
   it('continues to empty a group that takes longer than 5 s', async () => {
-    const { server, queue, addToGroup, visit } = await start();
+    const { queue, addToGroup, visit } = await start();
     await addToGroup('acme', 600);
     await visit('queue', { name, group: 'acme' });
     await button(page, 'Empty group').click();
     await addToGroup('acme', 2);
     // The group needs 40 transactions.
-    const unary = server.inProcess.unary.bind(server.inProcess);
-    const slow = vi
-      .spyOn(server.inProcess, 'unary')
-      .mockImplementation((method, request, options, done) =>
-        unary(method, request, options, (...result) => setTimeout(done, method.endsWith('/Txn') ? 200 : 0, ...result)),
-      );
+    const unary = Reflect.get(InProcessServer.prototype, 'unary');
+    const slow = vi.spyOn(InProcessServer.prototype, 'unary');
+    slow.mockImplementation(function (this: InProcessServer, method, request, options, done) {
+      const delayMs = method.endsWith('/Txn') ? 200 : 0;
+      return unary.call(this, method, request, options, (...result) => setTimeout(() => done(...result), delayMs));
+    });
+    onTestFinished(() => slow.mockRestore());
     await confirm('acme');
     const alert = page.getByRole('dialog').getByRole('alert').filter({ hasText: /./ });
     expect(await alert.innerText()).toMatch(/limit of 5 s.*Repeat it/i);
