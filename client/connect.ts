@@ -234,10 +234,16 @@ export function withEnvironment<Options extends WithPasswordFile<AdminOptions>>(
 
 /**
  * @internal Creates a client for a member's web console. It sends unary calls and opens no session, so it needs no leader
- * and writes nothing to the log by itself. It does not retry a write whose outcome is unknown.
+ * and writes nothing to the log by itself. It does not retry a write whose outcome is unknown. Only a session receives
+ * the quorum clock, so the caller passes it as `time`.
  */
-export function createSessionlessClient(target: InProcessServer, options: WithPasswordFile<ConnectOptions>): Client {
+export function createSessionlessClient(
+  target: InProcessServer,
+  options: WithPasswordFile<ConnectOptions>,
+  time: Readonly<Record<'timeMs' | 'leadMs', number>>,
+): Client {
   const deps = createCheckedDeps(target, options);
+  deps.memberTime.update(time.timeMs, deps.clock.now(), time.leadMs);
   return assembleClient(deps, new UnaryCaller(deps), () => true);
 }
 

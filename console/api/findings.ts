@@ -21,15 +21,13 @@ export function findingBlocks(findings: readonly Finding[]): readonly FindingBlo
   return [...groups.values()].map((group): FindingBlock => {
     const [{ level, code: kind, headline, effect, advice }] = group;
     const subjects = new Map(group.flatMap((one) => one.subjects ?? []).map((one) => [`${one.kind} ${one.name}`, one]));
+    const links = kind === 'queue-schedules-overdue' ? scheduleLinks(group) : [...subjects.values()].map(linkTo);
     return {
       kind: 'finding',
       id: [kind, ...subjects.keys()].slice(0, 2).join(' '),
       tone: level === 'hint' ? 'neutral' : level,
       title: group.length === 1 ? headline : `${headline}, and ${group.length - 1} more like it`,
-      subjects: (kind === 'queue-schedules-overdue' ? scheduleLinks(group) : [...subjects.values()].map(linkTo)).slice(
-        0,
-        GROUP_MAX,
-      ),
+      subjects: links.slice(0, GROUP_MAX),
       descriptions: group.slice(0, GROUP_MAX).map((one) => one.what),
       effect,
       advice,

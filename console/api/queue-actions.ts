@@ -162,8 +162,7 @@ const emptyGroup: Act = (request) =>
 
 /** The dialog stays open after an error, so the user can continue with the same jobs. */
 function explainLimit({ overrun }: Request, error: unknown): unknown {
-  const isTimeout = isQuorateError(error, 'TIMEOUT') || isQuorateError(error, 'OUTCOME_UNKNOWN');
-  if (overrun === undefined && !isTimeout) return error;
+  if (overrun === undefined && !isQuorateError(error, 'DEADLINE_EXCEEDED')) return error;
   const limit =
     overrun === undefined ? `its limit of ${TIMEOUT_MS / 1_000} s` : 'the limit of the data that it may read';
   const message = `the action has stopped at ${limit}, and may have deleted only some jobs. Repeat it for the rest`;

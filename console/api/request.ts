@@ -88,7 +88,9 @@ export class Request {
     const open = (namespace: string): Client => {
       if (this.overrun !== undefined) throw this.overrun;
       const options = { timeout: TIMEOUT_MS, logger: silentLogger, ...(namespace !== '' && { namespace }) };
-      return this.#clients.getOrInsertComputed(namespace, () => createSessionlessClient({ inProcess }, options));
+      return this.#clients.getOrInsertComputed(namespace, () =>
+        createSessionlessClient({ inProcess }, options, access.time()),
+      );
     };
     const namespace = this.text('namespace');
     this.client = open('');

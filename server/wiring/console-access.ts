@@ -112,6 +112,7 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
       readable: readableKeys(node, caller),
       hasLeader: node.leader !== 0n,
       transport: onBehalfOf(inProcess, metadata, socket),
+      time: () => node.quorumClock.read(),
       audit: (action, target, outcome) =>
         audit(logger, { path: `/console/${action}`, user, credentials, target }, outcome),
       loadHistory: (id) =>

@@ -36,7 +36,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
     subject: 'schedule',
     describe: ({ name, short, count, client, error }) => ({
       // The count ends at the start of the schedule's history.
-      headline: `schedule ${short} failed at least ${count} times in a row`,
+      headline: `schedule ${short} failed ${count}+ times in a row`,
       what: `the last ${count} runs of the schedule ${name} failed, most recently${client && ` on ${client}`}: ${error || 'the run was lost'}`,
       effect: 'the job is not being done',
       advice: `${suggest('cron history', [name])} shows the error of each run`,

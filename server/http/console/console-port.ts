@@ -45,6 +45,8 @@ export interface ConsoleAccess {
   /** Calls the member's gRPC services with the user's credentials. */
   readonly transport: InProcessTransport;
 
+  /** Reads the quorum clock. `timeMs` is 0 while the member does not know the time. */
+  time(): Readonly<Record<'timeMs' | 'leadMs', number>>;
   /** Writes one line to the audit log. */
   audit(action: string, target: string, outcome: string): void;
   /** Counts the objects of the screens with these names. Only the root role gets more than the members. */

@@ -118,7 +118,6 @@ describe.runIf(requirePeer('quorate'))('a screen', () => {
     ];
     expect((await call('action/run-schedule', { name })).text).toContain('pending until an instance starts it');
     for (const one of await shown()) expect(one).toMatch(/pending for \w+\b(?!:)/);
-    // The console's client takes the time of the request from the real clock, which is up to a minute ahead.
     await clock.advance(90_000);
     for (const one of await shown()) expect(one).toMatch(/pending for [\w. ]+: no instance is running/);
     await app.cron('report', HOURLY, job);

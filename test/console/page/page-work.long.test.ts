@@ -273,7 +273,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's screens of wor
     await app.cron('sync', everyTenSeconds, failWith('refused'));
     await clock.advance(900_000);
     await visit('overview');
-    expect(await text()).toContain('failed at least 50 times in a row');
+    expect(await text()).toContain('failed 50+ times in a row');
     await follow(link('shop/cron/sync'));
     expect(await text()).toMatch(/Recent failures\s+50/i);
   });
