@@ -116,7 +116,7 @@ describe.runIf(requirePeer('quorate'))('a screen', () => {
       (await ctl('cron', 'ls')).output,
       (await ctl('cron', 'history', name)).errors,
     ];
-    expect((await call('action/run-schedule', { name })).text).toContain('pending until an instance starts it');
+    expect((await call('action/run-schedule', { name })).text).toContain('A run was requested');
     for (const one of await shown()) expect(one).toMatch(/pending for \w+\b(?!:)/);
     await clock.advance(90_000);
     for (const one of await shown()) expect(one).toMatch(/pending for [\w. ]+: no instance is running/);
