@@ -161,7 +161,22 @@ describe('the listings of quoratectl', () => {
   it('shows a user with one prefix the objects of that prefix, and nothing else', async () => {
     expect((await ctl('queues ls -o raw', 'tenant')).output).toBe('own/queue/mail\n');
     expect((await ctl('cron ls -o raw', 'tenant')).output).toBe('own/cron/report\n');
-    for (const line of ['ls', 'history blobs/a']) expect((await ctl(line, 'tenant')).errors).toMatch(/permission/i);
+    expect(await ctl('ls -o raw', 'tenant')).toMatchObject({ code: 0, output: 'own/\n' });
+    for (const line of ['ls other', 'history blobs/a'])
+      expect((await ctl(line, 'tenant')).errors).toMatch(/permission/i);
+  });
+
+  it('lists and counts the keys of separate permissions, also over several pages', async () => {
+    const { users, roles } = root.admin;
+    await roles.add('ranges');
+    for (const range of [{ start: 'bulk/1', end: 'bulk/3' }, 'bulk/4-absent', 'bulk/5'])
+      await roles.grantPermission('ranges', 'read', range);
+    await users.add('ranges', 'secret');
+    await users.grantRole('ranges', 'ranges');
+    const all = Array.from({ length: BULK_KEYS }, (_, at) => `bulk/${at}`);
+    const readable = all.filter((key) => /^bulk\/([12]|5$)/.test(key)).toSorted();
+    expect(await json('ls', 'ranges')).toMatchObject({ entries: [{ name: 'bulk/', keys: readable.length }] });
+    expect((await ctl('ls bulk -o raw', 'ranges')).output).toBe(`${readable.join('\n')}\n`);
   });
 
   it('prints the same history from the index as from a watch, also after a compaction', async () => {
