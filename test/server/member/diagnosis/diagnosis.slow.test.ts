@@ -257,7 +257,7 @@ describe('the cluster event log', () => {
     for (const member of cluster.running) {
       const kinds = events(member).filter(({ kind }) => !/^(member|leader|election)-/.test(kind));
       expect(kinds.map(({ kind, names }) => [kind, names])).toEqual([
-        ['grant-forced', `"n", token ${token}`],
+        ['grant-forced', `"n", token ${token}, lease 0000000000000001`],
         ['alarm-raised', ''],
         ['alarm-cleared', ''],
         ['users-changed', '"al\\"ice"'],

@@ -28,7 +28,7 @@ describe('the event of a revoked lease', () => {
     ['a tool, through a member of 0.11', { client: 'a' }, { isForced: true }, `${ID}, client "a", 0 keys, 0 locks`],
     ['a member', { client: 'a' }, {}, undefined],
   ])('depends on the revoker: %s', (_, owner, revoker, names) => {
-    const machine = StateMachine.create();
+    const machine = StateMachine.create({ members: [] });
     const isSession = typeof revoker === 'string';
     if (isSession) machine.apply({ kind: 'sessionOpen', clientName: revoker, ttlMs: 60_000 });
     machine.apply({ kind: 'leaseGrant', id: LEASE.id, ttlMs: LEASE.ttlMs });
