@@ -87,7 +87,7 @@ const SENTENCES: { readonly [Code in FindingCode]: Sentence<Findings[Code]> } = 
   },
   'leader-transfer': {
     format: ({ to }) => `it is transferring leadership to ${to}`,
-    pattern: /: it is transferring leadership to (.*)/s,
+    pattern: /it is transferring leadership to (.*)/s,
     parse: (to) => ({ to }),
   },
 };

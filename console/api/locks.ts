@@ -148,7 +148,7 @@ function ownerCell(holder: QueueEntry): Cell {
 
 function delayText(holder: QueueEntry): string {
   const left = delayLeftText(holder);
-  return left === undefined ? 'lock-delay' : `lock-delay for ${left}`;
+  return left === undefined ? 'lock-delay' : `lock-delay, ${left} left`;
 }
 
 /** The lock-delay of an expiring lock also follows its normal end, which is no loss. */

@@ -556,15 +556,8 @@ export class StateMachine {
   #applied(result: CommandResult, effects: Omit<Effects, 'result'>): Applied {
     const { events, writes, grantNames = [], lostGrants, revokedLease } = effects;
     const changedNames = grantNames.length === 0 ? undefined : grantNames;
-    return {
-      outcome: { ok: true, result },
-      revision: this.revision,
-      events,
-      writes,
-      grantNames: changedNames,
-      lostGrants,
-      revokedLease,
-    };
+    const outcome = { ok: true, result } as const;
+    return { outcome, revision: this.revision, events, writes, grantNames: changedNames, lostGrants, revokedLease };
   }
 
   #refused(refusal: Refusal): Applied {

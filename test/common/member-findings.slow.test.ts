@@ -18,6 +18,7 @@ const RELEASED: { readonly [Code in FindingCode]: readonly [string, Parameters<t
   'low-inodes': ['the disk takes only 7 more files, and puts are refused', { freeFiles: 7 }],
   'member-joined': ['member 9 has joined the cluster as a learner', { name: 'member 9', isLearner: true }],
   'member-removed': ['d was removed from the cluster', { name: 'd' }],
+  'leader-transfer': ['it is transferring leadership to b', { to: 'b' }],
 };
 
 describe.each(Object.keys(RELEASED) as FindingCode[])('the finding %s', (code) => {

@@ -118,10 +118,10 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's screens of the
     await confirm('Force release');
     await expect.poll(() => page.locator('.banners').innerText()).toContain('lock-delay of 45s');
     await clock.advance(15_500);
-    await expect.poll(() => row('in lock-delay').innerText()).toMatch(/for 29s/);
+    await expect.poll(() => row('in lock-delay').innerText()).toMatch(/29s left/);
     expect((await ctl('locks', 'show', 'shop/mutex/stock')).output).toMatch(/delay ends in:\s+29s/);
     await open(page, url, 'locks');
-    expect(await row('stock').innerText()).toMatch(/lock-delay for 29s/);
+    expect(await row('stock').innerText()).toMatch(/lock-delay, 29s left/);
   });
 
   describe('with three members', () => {

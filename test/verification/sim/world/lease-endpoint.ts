@@ -31,9 +31,9 @@ export class LeaseEndpoint implements Omit<LeaseMember, 'boundLeases'> {
     return kvEndpoint.call(options, { name: 'leaseGrant', isLinearizable: true, make, headerOf });
   }
 
-  revoke(id: bigint, options?: RequestOptions, isForced?: boolean): Promise<{ readonly header: Header }> {
+  revoke(id: bigint, options?: RequestOptions, sender?: string): Promise<{ readonly header: Header }> {
     const { kvEndpoint, leases } = this.#deps;
-    const make = (_: unknown, local: RequestOptions): Promise<{ header: Header }> => leases.revoke(id, local, isForced);
+    const make = (_: unknown, local: RequestOptions): Promise<{ header: Header }> => leases.revoke(id, local, sender);
     return kvEndpoint.call(options, { name: 'leaseRevoke', isLinearizable: true, make, headerOf });
   }
 
