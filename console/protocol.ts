@@ -35,6 +35,16 @@ export interface Action {
   readonly isJson?: boolean;
 }
 
+/** The API applies this check to an action's `content`, and the page applies it to the user's edit. */
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 export interface Table {
   readonly kind: 'table';
   readonly title: string;

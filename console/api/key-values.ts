@@ -1,7 +1,7 @@
 /** Turns a key's value into text for viewing, comparing and editing, without changing or hiding any of its bytes. */
 import { StringDecoder } from 'node:string_decoder';
 import { escapeMultiline, formatBytes, tryDecodeUtf8, usageError } from '../../ctl/inspect/index.ts';
-import { isJson } from '../json.ts';
+import { isJson } from '../protocol.ts';
 
 /** The part of a value that the console shows. A larger value cannot be edited. */
 export const VALUE_BYTES_MAX = 64 * 1024;

@@ -14,8 +14,7 @@ import {
   tryDecodeUtf8,
   usageError,
 } from '../../ctl/inspect/index.ts';
-import { isJson } from '../json.ts';
-import type { Action, Block, Filter, Screen } from '../protocol.ts';
+import { type Action, type Block, type Filter, isJson, type Screen } from '../protocol.ts';
 import { buttons, code, facts, notice, PAGE_ROWS, pageLinks, state, table, tabs } from './blocks.ts';
 import { keyRoute, parentsOf, prefixOf, prefixRoute } from './key-routes.ts';
 import { sizeBlocks } from './key-sizes.ts';

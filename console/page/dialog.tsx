@@ -1,8 +1,7 @@
 /** The dialog in which the user confirms an action, or edits a value. */
 import type { JSX } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
-import { isJson } from '../json.ts';
-import type { Action, ActionReply } from '../protocol.ts';
+import { type Action, type ActionReply, isJson } from '../protocol.ts';
 import { NoticeView } from './blocks.tsx';
 import { Page } from './cells.tsx';
 import { Diff } from './diff.tsx';
@@ -97,20 +96,7 @@ export function Confirmation({ draft, onChange, onFailure, onClose }: Confirmati
         <p>{consequence}</p>
         {refusal !== undefined && <NoticeView tone="warning" title={refusal} lines={[]} />}
         {content !== undefined && <ValueEditor draft={draft} onChange={onEdit} isBusy={isBusy} />}
-        {typed !== undefined && (
-          <label>
-            <span>
-              Type <code>{typed}</code> to confirm
-            </span>
-            <input
-              value={text}
-              onInput={({ currentTarget }) => onChange({ text: currentTarget.value })}
-              autocomplete="off"
-              autocapitalize="none"
-              spellcheck={false}
-            />
-          </label>
-        )}
+        {typed !== undefined && <TypedField draft={draft} onChange={onChange} />}
         {doubt === undefined ? <Alert text={error} /> : <Alert text={DOUBTS[doubt].warning} tone="warning" />}
         {/* "Keep editing" takes the place of "Save", so that a repeated click or key press confirms nothing. */}
         <span class="buttons">
@@ -123,6 +109,23 @@ export function Confirmation({ draft, onChange, onFailure, onClose }: Confirmati
         </span>
       </form>
     </dialog>
+  );
+}
+
+function TypedField({ draft, onChange }: Pick<ConfirmationProps, 'draft' | 'onChange'>): JSX.Element {
+  return (
+    <label>
+      <span>
+        Type <code>{draft.action.typed}</code> to confirm
+      </span>
+      <input
+        value={draft.text}
+        onInput={({ currentTarget }) => onChange({ text: currentTarget.value })}
+        autocomplete="off"
+        autocapitalize="none"
+        spellcheck={false}
+      />
+    </label>
   );
 }
 

@@ -41,7 +41,9 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's forms", () => 
   it('accepts every search and every action of every screen', async () => {
     const [endpoint = ''] = cluster().endpoints;
     const demo = await startDemo([endpoint]);
-    onTestFinished(async () => void (await demo.close()));
+    onTestFinished(async () => {
+      await demo.close();
+    });
     const reports = demo.first.queue('mail', { value: z.string() });
     await reports.schedule('digest', { every: 3_600_000 }, 'daily');
     await reports.add('hello', { group: 'acme' });
