@@ -194,16 +194,14 @@ export class Feed {
         return await this.#runConsumer(feed, destination, options, backoff);
       } catch (error) {
         if (!(error instanceof FunctionFailure)) throw error;
-        const ms = backoff.nextMs(error.cause);
-        if (options.restart !== true || ms === Infinity) throw withUnknownOutcome(error.cause);
+        const { cause } = error;
+        const ms = backoff.nextMs(cause);
+        if (options.restart !== true || ms === Infinity) throw withUnknownOutcome(cause);
         const source = `the consumer of ${label}`;
-        reportCaught(logger, source, error.cause);
-        const failure = { error: error.cause, durationMs: clock.now() - startedAt, delayMs: ms };
+        reportCaught(logger, source, cause);
+        const failure = { error: cause, durationMs: clock.now() - startedAt, delayMs: ms };
         reports?.add({ kind: 'feed-failed', name: feedLock(feed.name), token: 0, ...failure });
-        logger.error(
-          `${source} failed, and restarts after a backoff of ${ms} ms: ${messageOf(error.cause)}`,
-          error.cause,
-        );
+        logger.error(`${source} failed, and restarts after a backoff of ${ms} ms: ${messageOf(cause)}`, cause);
         await withLinkedSignal([signal, tasks.stopSignal], (stop) => pause(clock, ms, stop).catch(() => undefined));
         if (signal?.aborted === true || tasks.stopSignal.aborted) return;
       }
