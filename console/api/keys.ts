@@ -6,6 +6,7 @@ import {
   Failure,
   formatBytes,
   formatSize,
+  ignore,
   listDir,
   readHistory,
   readRange,
@@ -13,7 +14,7 @@ import {
   tryDecodeUtf8,
   usageError,
 } from '../../ctl/inspect/index.ts';
-import type { Action, Block, Filter, Screen } from '../protocol.ts';
+import { type Action, type Block, type Filter, isJson, type Screen } from '../protocol.ts';
 import { buttons, code, facts, notice, PAGE_ROWS, pageLinks, state, table, tabs } from './blocks.ts';
 import { keyRoute, parentsOf, prefixOf, prefixRoute } from './key-routes.ts';
 import { sizeBlocks } from './key-sizes.ts';
@@ -61,15 +62,12 @@ export const keys: View = async (request) => {
 };
 
 async function nameBlocks(request: Request, prefix: Buffer, dirBytes: number): Promise<readonly Block[]> {
-  const page = { prefix, from: bytesOfId(request.text('from')), limit: PAGE_ROWS };
-  const { children, next } = await listDir(
-    { ...request.cluster, namespace: '' },
-    prefix.subarray(0, dirBytes),
-    true,
-    page,
-  );
+  const page = { prefix, from: bytesOfId(request.text('from')), limit: PAGE_ROWS, skipDenied: true };
+  const listing = listDir({ ...request.cluster, namespace: '' }, prefix.subarray(0, dirBytes), true, page);
+  // If the user may read nothing here, the empty table names the missing permission.
+  const { children = [], next, isRestricted } = (await listing.catch(ignore('PERMISSION_DENIED'))) ?? {};
   const rows = table({
-    title: 'Folders and keys',
+    title: isRestricted ? 'Folders and keys that you may read' : 'Folders and keys',
     rows: children,
     id: ({ path }) => encodeName(path),
     pages: pageLinks(request, next && encodeName(next)),
@@ -82,7 +80,7 @@ async function nameBlocks(request: Request, prefix: Buffer, dirBytes: number): P
       Keys: ({ keys: count }) => count,
     },
   });
-  if (children.length > 0 || prefix.length === 0) return [rows];
+  if (children.length > 0 || prefix.length === 0 || !request.access.mayRead(singleKey(prefix))) return [rows];
   const history = { text: 'Show the history of this key', to: keyRoute(prefix, 'history') };
   return [rows, notice('neutral', 'Was this key deleted?', history)];
 }
@@ -198,6 +196,7 @@ function editAction(
         ? 'The key was deleted. Saving creates it again, without a lease.'
         : `The value is saved only if the key is still at revision ${modRevision}. It keeps its lease.`,
     content,
+    isJson: encoding !== 'hex' && isJson(content),
   };
 }
 

@@ -116,9 +116,8 @@ describe.runIf(requirePeer('quorate'))('a screen', () => {
       (await ctl('cron', 'ls')).output,
       (await ctl('cron', 'history', name)).errors,
     ];
-    expect((await call('action/run-schedule', { name })).text).toContain('pending until an instance starts it');
+    expect((await call('action/run-schedule', { name })).text).toContain('A run was requested');
     for (const one of await shown()) expect(one).toMatch(/pending for \w+\b(?!:)/);
-    // The console's client takes the time of the request from the real clock, which is up to a minute ahead.
     await clock.advance(90_000);
     for (const one of await shown()) expect(one).toMatch(/pending for [\w. ]+: no instance is running/);
     await app.cron('report', HOURLY, job);
@@ -132,7 +131,7 @@ describe.runIf(requirePeer('quorate'))('a screen', () => {
     const name = 'shop/queue/reports';
     const route = { screen: 'queue', name, view: 'schedules' };
     for (const id of ['a', 'b']) await app.queue('reports').schedule(id, HOURLY, 'job');
-    expect((await call('action/trigger-queue-schedule', { name, schedule: 'a' })).text).toContain('has no consumer');
+    expect((await call('action/trigger-queue-schedule', { name, schedule: 'a' })).text).toContain('had no consumer');
     expect((await ctl('queues', 'trigger', name, 'b')).errors).toContain('has no consumer');
     expect(await text(route)).toMatch(/has no consumer.*Pending job.*schedule:a:[^"]+:triggered/);
     expect(await text({ ...route, from: ` ${name}/schedules/b/1 ` })).toMatch(/"rows":\[\{"id":"b"/);
