@@ -17,6 +17,8 @@ export const VERSION_LIST_BYTES = 48;
 export const LEASED_KEY_BYTES = 60;
 /** A lease, including the timer that the leader keeps for it. */
 export const LEASE_BYTES = 350;
+/** A client that has leases, without its name: its entries in the tallies of the lease table. */
+export const LEASE_CLIENT_BYTES = 220;
 /** The key set of a lease that has keys. */
 export const LEASE_KEY_SET_BYTES = 230;
 export const SESSION_BYTES = 480;

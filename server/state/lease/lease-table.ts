@@ -6,7 +6,7 @@
  */
 import { assert } from '../../../common/assert.ts';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.ts';
-import { LEASE_BYTES, LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES } from '../heap-bytes.ts';
+import { LEASE_BYTES, LEASE_CLIENT_BYTES, LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES } from '../heap-bytes.ts';
 import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.ts';
 import { type Refusal, refuse } from '../model/refusal.ts';
 import type { LeaseInfo } from '../model/result.ts';
@@ -56,7 +56,8 @@ export class LeaseTable {
   }
 
   get heapBytes(): number {
-    return this.size * LEASE_BYTES + this.#attached.size * LEASE_KEY_SET_BYTES + this.#attachedKeys * LEASED_KEY_BYTES;
+    const keyBytes = this.#attached.size * LEASE_KEY_SET_BYTES + this.#attachedKeys * LEASED_KEY_BYTES;
+    return this.size * LEASE_BYTES + this.#clients.total.bytes + keyBytes;
   }
 
   get(id: bigint): LeaseInfo | undefined {
@@ -97,7 +98,7 @@ export class LeaseTable {
     const added = this.#leases.has(lease.id) ? 0 : 1;
     if (lease.outageGraceMs !== undefined) this.#withOutageGrace += added;
     this.owners.add(ownerOfLease(lease), added, added * LEASE_BYTES);
-    const client = this.#clients.add(lease.client ?? '', added, 0);
+    const client = this.#countClient(lease.client ?? '', added);
     this.#leases.set(lease.id, client === '' ? lease : { ...lease, client });
   }
 
@@ -105,9 +106,17 @@ export class LeaseTable {
   remove(id: bigint): void {
     assert(!this.#attached.has(id), 'removed lease still has keys', { id });
     this.owners.add(ownerOfLease(this.get(id)), -1, -LEASE_BYTES);
-    this.#clients.add(this.get(id)?.client ?? '', -1, 0);
+    this.#countClient(this.get(id)?.client ?? '', -1);
     if (this.get(id)?.outageGraceMs !== undefined) this.#withOutageGrace -= 1;
     this.#leases.delete(id);
+  }
+
+  /** Changes the number of a client's leases, and returns the shared copy of its name. */
+  #countClient(name: string, change: number): string {
+    if (name === '') return name;
+    const { count, bytes } = this.#clients.of(name);
+    const bytesAfter = count + change === 0 ? 0 : LEASE_CLIENT_BYTES + name.length;
+    return this.#clients.add(name, change, bytesAfter - bytes);
   }
 
   /** Moves a key from one lease to another. 0n stands for no lease. */
