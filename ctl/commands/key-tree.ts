@@ -23,7 +23,7 @@ export const ls: Command = async ({ args, opts, cluster, output }) => {
     ],
     raw: ({ path }) => path,
     json: ({ path, keys }) => ({ name: jsonBytes(path), keys }),
-    document: (items) => ({ entries: items, revision }),
+    document: (items) => ({ entries: items, revision, ...(isRestricted && { isRestricted }) }),
     none: 'no keys found',
     note: isLocal(opts) ? await localReadNote(admin, member) : undefined,
   });

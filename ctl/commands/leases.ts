@@ -117,7 +117,8 @@ export const revokeAll: Command = async ({ args: [owner = ''], opts, output, clu
   const facts = { owner, leases, keys, locks };
   if (!opts.has('yes')) return doneView(`${oneLine(effect)}; to do so, add --yes`, { ...facts, revoked: 0 });
   output.note(effect);
-  const client = await (await cluster()).bulkClient(leases);
+  // Members take a revocation in a session for a routine release, and would not report the locks as lost.
+  const client = locks === 0 ? await (await cluster()).bulkClient(leases) : undefined;
   let revoked = 0;
   const revokeOne = async (ID: bigint): Promise<void> => {
     try {

@@ -115,6 +115,15 @@ describe('the commands for leases', () => {
     expect(await left()).toBe(0);
   });
 
+  it('leases revoke-all starts the lock-delays, and reports the lost locks', async () => {
+    await using leaky = await connect(server, { name: 'leaky', logger: silentLogger });
+    await Promise.all(NAMES.map(() => leaky.lease.grant({ ttl: 3_600_000 })));
+    await leaky.mutex('stock').acquire({ lockDelay: 60_000 });
+    await ctl('leases revoke-all client:leaky --yes');
+    expect((await ctl('locks show stock')).output).toContain('delay ends in');
+    expect((await ctl('events -o json')).output).toContain('grant-revoked');
+  });
+
   it('leases revoke-all continues beside a slow call', async () => {
     const gate = Promise.withResolvers<void>();
     intercept(prototype(), 'revoke', (call) => call === 1 && gate.promise);

@@ -175,7 +175,8 @@ describe('the listings of quoratectl', () => {
     await users.grantRole('ranges', 'ranges');
     const all = Array.from({ length: BULK_KEYS }, (_, at) => `bulk/${at}`);
     const readable = all.filter((key) => /^bulk\/([12]|5$)/.test(key)).toSorted();
-    expect(await json('ls', 'ranges')).toMatchObject({ entries: [{ name: 'bulk/', keys: readable.length }] });
+    const entries = [{ name: 'bulk/', keys: readable.length }];
+    expect(await json('ls', 'ranges')).toMatchObject({ entries, isRestricted: true });
     expect((await ctl('ls bulk -o raw', 'ranges')).output).toBe(`${readable.join('\n')}\n`);
   });
 
