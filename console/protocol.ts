@@ -176,6 +176,6 @@ export interface ActionReply {
   readonly done?: string;
   readonly to?: Route | undefined;
   readonly error?: string;
-  /** After an edit conflict, the action that replaces the newer value. Its `content` is that value. */
+  /** After a conflict, the action on the newer state. The `content` of an edit is then the newer value. */
   readonly retry?: Action;
 }

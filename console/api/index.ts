@@ -16,7 +16,7 @@ import { type Target, withAllowedActions, withPermissionHint } from './permissio
 import { QUEUE_ACTIONS } from './queue-actions.ts';
 import { QUEUE_SCHEDULE_ACTIONS } from './queue-schedules.ts';
 import { queue } from './queues.ts';
-import { type Act, EditConflict, type Params, parseParams, Request, type View } from './request.ts';
+import { type Act, Conflict, type Params, parseParams, Request, type View } from './request.ts';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.ts';
 import { feed, feeds, partitions, partitionSet, queues, service, services } from './work.ts';
 import { workSet, workSets } from './work-sets.ts';
@@ -115,7 +115,7 @@ export const act: ConsoleApi['act'] = async (name, body, access) => {
     audit(message);
     return jsonReply(STATUSES[exit] ?? REJECTED, {
       error: message,
-      ...(error instanceof EditConflict && { retry: error.retry }),
+      ...(error instanceof Conflict && { retry: error.retry }),
     });
   }
 };

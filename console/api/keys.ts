@@ -29,7 +29,7 @@ import {
   shown,
   VALUE_BYTES_MAX,
 } from './key-values.ts';
-import { type Act, bytesOfId, EditConflict, encodeName, type Request, TIMEOUT_MS, type View } from './request.ts';
+import { type Act, bytesOfId, Conflict, encodeName, type Request, TIMEOUT_MS, type View } from './request.ts';
 
 /** Fewer than other pages have, because each change is read with its whole value. */
 const HISTORY_ROWS = 20;
@@ -249,7 +249,7 @@ export const editKey: Act = async (request) => {
     return await write(request, edited(value, encoding));
   } catch (error) {
     if (!(error instanceof Failure) || error.exit !== 'conditionFalse') throw error;
-    throw new EditConflict(error.message, await retryAction(request, encoding));
+    throw new Conflict(error.message, await retryAction(request, encoding));
   }
 };
 

@@ -17,7 +17,7 @@ import {
   table,
   type TableSpec,
 } from './blocks.ts';
-import { type Act, encodeName, type Request, type View } from './request.ts';
+import { type Act, Conflict, encodeName, type Request, type View } from './request.ts';
 
 /** How long to wait for the leader, which alone knows the time left. Without a response, the rest is still shown. */
 const LEADER_MS = 1_000;
@@ -87,7 +87,7 @@ export async function leaseTable(
       Locks: ({ locks, hasHiddenLocks }) => (hasHiddenLocks ? `${locks.length} shown, others hidden` : locks.length),
       Renewed: ({ renewed }) => renewed,
       ...(rows.some((one) => one.isRenewedByOther) && { 'Renewed by': ({ renewedBy }: Lease) => renewedBy }),
-      Actions: (one) => buttons(revokeAction(one)),
+      Actions: (one) => buttons(revokeAction(one.id, one)),
     },
   });
 }
@@ -139,7 +139,7 @@ export const lease: View = async (request) => {
   return {
     title: `Lease ${found.id}`,
     parents: [{ text: 'Leases', to: { screen: 'leases' } }],
-    actions: [revokeAction(found)],
+    actions: [revokeAction(found.id, found)],
     refreshMs: LIST_REFRESH_MS,
     blocks: [
       facts({
@@ -157,21 +157,27 @@ export const lease: View = async (request) => {
   };
 };
 
-function revokeAction({ id, keyCount, locks, hasHiddenLocks }: Lease): Action {
+/** A member cannot revoke a part of a lease. Unless `isGrowing`, the action asks again if the lease has more than it has named. */
+function revokeAction(id: string, { keyCount, locks, hasHiddenLocks }: LeaseFacts, isGrowing = false): Action {
   const released = hasHiddenLocks
     ? 'all its locks, including those that you may not read'
     : pluralize(locks.length, 'lock');
+  const later = isGrowing ? ' Keys and locks that are attached meanwhile end too.' : '';
   return {
     name: 'revoke-lease',
     label: 'Revoke',
-    args: { lease: id },
+    args: { lease: id, ...(!isGrowing && { keys: `${keyCount}`, locks: `${locks.length}` }) },
     question: `Revoke the lease ${id}?`,
-    consequence: `This deletes ${pluralize(keyCount, 'key')} and releases ${released}. Keys and locks that are attached meanwhile end too. The client that owns the lease may keep running until it is notified.`,
+    consequence: `This deletes ${pluralize(keyCount, 'key')} and releases ${released}.${later} The client that owns the lease may keep running until it is notified.`,
   };
 }
 
 export const revokeLease: Act = async (request) => {
   const ID = parseLeaseId('lease', request.required('lease'));
+  const id = formatId(ID);
+  const now = request.text('keys') === '' ? undefined : request.access.lease(ID);
+  if (now !== undefined && (now.keyCount > request.number('keys') || now.locks.length > request.number('locks')))
+    throw new Conflict('the lease has gained keys or locks, so it was not revoked', revokeAction(id, now, true));
   await request.cluster.admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID });
-  return { done: `The lease ${formatId(ID)} was revoked.`, to: { screen: 'leases' } };
+  return { done: `The lease ${id} was revoked.`, to: { screen: 'leases' } };
 };

@@ -24,8 +24,8 @@ export type View = (request: Request) => Promise<Screen>;
  */
 export type Act = (request: Request) => Promise<{ readonly done: string; readonly to?: Route }>;
 
-/** The failure of an edit whose subject has changed. `retry` applies the edit to the newer state. */
-export class EditConflict extends Failure {
+/** The failure of an action whose subject has changed. `retry` applies the action to the newer state. */
+export class Conflict extends Failure {
   readonly retry: Action;
 
   constructor(message: string, retry: Action) {

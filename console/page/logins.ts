@@ -39,8 +39,11 @@ export function onLogout(listener: () => void): () => void {
   const check = ({ key, newValue }: StorageEvent): void => {
     if (key === PENDING_LOGOUT && newValue !== null) listener();
   };
-  addEventListener('storage', check);
-  return () => removeEventListener('storage', check);
+  const end = new AbortController();
+  addEventListener('storage', check, { signal: end.signal });
+  // A page in the back/forward cache misses that event.
+  addEventListener('pageshow', () => isLogoutPending() && listener(), { signal: end.signal });
+  return () => end.abort();
 }
 
 /** Retries a pending logout until the member has confirmed it to any tab. */

@@ -47,6 +47,26 @@ describe.runIf(requirePeer('quorate', 'chromium'))("the console's screens of the
     expect(await row('grant-revoked').filter({ hasText: lease.id }).count()).toBe(locks);
   });
 
+  it.each(['key', 'lock'])('asks again if a lease has gained a %s while its dialog was open', async (kind) => {
+    const { url, client } = await startTimedMember();
+    const app = await client('billing');
+    const lease = await app.lease.grant({ ttl: HOUR_MS });
+    const attach = (name: string) =>
+      kind === 'key' ? app.kv.put(name, '', { lease }) : app.mutex(name).acquire({ lease });
+    await attach('a');
+    await open(page, url, 'lease', { lease: lease.id });
+    await button(page, 'Revoke').click();
+    await attach('b');
+    await confirm('Revoke');
+    await page.getByRole('dialog').getByText('so it was not revoked').waitFor();
+    expect(await page.getByRole('dialog').innerText()).toContain(`2 ${kind}s`);
+    expect((await app.lease.timeToLive(lease.id)).remainingMs).toBeGreaterThan(0);
+    // A client that keeps attaching must not prevent the revocation.
+    await attach('c');
+    await confirm('Revoke');
+    await page.getByText('was revoked').waitFor();
+  });
+
   it("shows a lease's client and user to root and to that user only", async () => {
     const { url, server, clock, enableAuth, toolsOf } = await startTimedMember();
     await enableAuth({ ann: ['readwrite', 'shop/'], bob: ['read', 'shop/'] });

@@ -360,7 +360,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     expect(await page.evaluate('document.cookie + Object.keys(localStorage)')).toBe('theme');
 
     await visit('keys');
-    expect(await text()).toMatch(/Permission denied/i);
+    expect(await text()).toContain('Folders and keys that you may read');
     await expectAccessible();
     await press(page.getByRole('link', { name: 'config/' }));
     await row('limits').first().waitFor();

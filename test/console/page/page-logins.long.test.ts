@@ -126,6 +126,15 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the logins of the console', 
     for (const one of [page, other]) await expect.poll(() => everything(one)).not.toMatch(TRACES);
   });
 
+  it('clears a page that has missed a pending logout in the back/forward cache', async () => {
+    await page.getByText('hunter2').first().waitFor();
+    await context.route('**/api/logout', (route) => route.abort());
+    // Playwright disables that cache. A page in it receives no storage event, and neither does the page that writes.
+    await page.evaluate(`localStorage.setItem('pending-logout', 'yes')`);
+    await page.evaluate(`dispatchEvent(new PageTransitionEvent('pageshow', { persisted: true }))`);
+    await expect.poll(() => everything(page), { timeout: 10_000 }).not.toMatch(TRACES);
+  });
+
   it('reports a failed logout, and completes it when the member is back, also after a reload', async () => {
     await context.route('**/api/logout', (route) => route.abort());
     await button(page, 'Log out root').click();
