@@ -28,11 +28,8 @@ export class Session {
   #settled: number;
   #applied: number;
   #contactMs: number;
-  /**
-   * The cluster time of the last write other than a keepalive. It is not stored, so apply must not depend on it. Unless
-   * `isKnown`, it is the time at which the session was opened or loaded.
-   */
-  readonly lastWrite = { timeMs: 0, isKnown: false };
+  #lastWriteMs: number;
+  #hasWritten = false;
 
   constructor({ settled, applied, contactMs, user, ...identity }: SessionInfo) {
     this.#identity = identity;
@@ -40,7 +37,15 @@ export class Session {
     this.#settled = settled;
     this.#applied = applied;
     this.#contactMs = contactMs;
-    this.lastWrite.timeMs = contactMs;
+    this.#lastWriteMs = contactMs;
+  }
+
+  /**
+   * The cluster time of the last write other than a keepalive. It is not stored, so apply must not depend on it. Unless
+   * `isKnown`, it is the time at which the session was opened or loaded.
+   */
+  get lastWrite(): { readonly timeMs: number; readonly isKnown: boolean } {
+    return { timeMs: this.#lastWriteMs, isKnown: this.#hasWritten };
   }
 
   get info(): SessionInfo {
@@ -117,8 +122,8 @@ export class Session {
     assert(sequence === this.next, 'session write applied out of order', { sequence, next: this.next });
     this.#applied = sequence;
     if (!outcome.ok || outcome.result.kind !== 'void') {
-      this.lastWrite.timeMs = this.#contactMs;
-      this.lastWrite.isKnown = true;
+      this.#lastWriteMs = this.#contactMs;
+      this.#hasWritten = true;
     }
     this.#add(sequence, outcome, revision);
     return { session: this.id, sequence, outcome, revision, settled: this.#settled, contactMs: this.#contactMs };
@@ -135,7 +140,7 @@ export class Session {
 
   /** Sorts the loaded replies, drops the acknowledged ones and asserts that none is missing. */
   finishRestore(): void {
-    this.lastWrite.timeMs = this.#contactMs;
+    this.#lastWriteMs = this.#contactMs;
     const restored = [...this.#replies].sort(([a], [b]) => a - b);
     this.#replies.clear();
     this.#bytes = 0;
