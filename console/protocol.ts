@@ -31,6 +31,18 @@ export interface Action {
   readonly typed?: string;
   /** A value that the user edits in the dialog. The page sends the result as the argument `value`. */
   readonly content?: string;
+  /** Whether `content` is JSON. The page then asks before it sends a result that is not. */
+  readonly isJson?: boolean;
+}
+
+/** The API applies this check to an action's `content`, and the page applies it to the user's edit. */
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 export interface Table {
@@ -51,7 +63,7 @@ export interface Notice {
   readonly lines: readonly Cell[];
 }
 
-/** A problem. The page shows the title and the subjects, and the rest on demand. Backticks enclose code. */
+/** A problem. Unless it is critical, the page shows the details only on demand. Backticks enclose code. */
 export interface FindingBlock {
   readonly kind: 'finding';
   /** Keeps the details open while the screen is refreshed. */
@@ -114,7 +126,10 @@ export type Block =
   | { readonly kind: 'value'; readonly content: string }
   | { readonly kind: 'diff'; readonly title: string; readonly before: string; readonly content: string };
 
-/** A search field, or a choice if it has `options`. Its value is the route's parameter `name`. */
+/**
+ * A search field, or a choice if it has `options`. Its value is the route's parameter `name`. Of the route's other
+ * parameters, a search keeps only those that select the screen: `name`, `namespace` and `view`.
+ */
 export interface Filter {
   readonly name: string;
   readonly label: string;
@@ -161,6 +176,6 @@ export interface ActionReply {
   readonly done?: string;
   readonly to?: Route | undefined;
   readonly error?: string;
-  /** After an edit conflict, the action that replaces the newer value. Its `content` is that value. */
+  /** After a conflict, the action on the newer state. The `content` of an edit is then the newer value. */
   readonly retry?: Action;
 }

@@ -17,7 +17,7 @@ import {
   table,
   type TableSpec,
 } from './blocks.ts';
-import { type Act, encodeName, type Request, type View } from './request.ts';
+import { type Act, Conflict, encodeName, type Request, type View } from './request.ts';
 
 /** How long to wait for the leader, which alone knows the time left. Without a response, the rest is still shown. */
 const LEADER_MS = 1_000;
@@ -27,6 +27,7 @@ interface Lease extends LeaseFacts {
   readonly left: string | undefined;
   readonly renewedBy: Cell | undefined;
   readonly renewed: Cell | undefined;
+  readonly isRenewedByOther: boolean;
 }
 
 /** Reads leases, and omits those that have ended meanwhile. */
@@ -53,8 +54,17 @@ async function readLeases({ access, cluster }: Request, ids: readonly bigint[]):
       left: left === undefined ? undefined : duration(Number(left) * 1_000),
       renewedBy: renewal && (clientLink(renewal.client) ?? code(renewal.caller)),
       renewed: renewal && { at: Date.now() - renewal.ageMs },
+      isRenewedByOther: renewal !== undefined && (renewal.client === '' || renewal.client !== lease.owner?.client),
     };
   });
+}
+
+function clientCell({ owner }: Lease): Cell | undefined {
+  return clientLink(owner?.client ?? '') ?? undefined;
+}
+
+function userCell({ owner }: Lease): Cell | undefined {
+  return owner?.user ? code(owner.user) : undefined;
 }
 
 export async function leaseTable(
@@ -62,19 +72,22 @@ export async function leaseTable(
   ids: readonly bigint[],
   texts: Omit<TableSpec<Lease>, 'rows' | 'id' | 'columns'>,
 ): Promise<Table> {
+  const rows = await readLeases(request, ids);
   return table<Lease>({
     ...texts,
-    rows: await readLeases(request, ids),
+    rows,
     id: ({ id }) => id,
     columns: {
       Lease: ({ id }) => code(id, { screen: 'lease', lease: id }),
+      Client: clientCell,
+      ...(rows.some(userCell) && { User: userCell }),
       'Time left': ({ left }) => left,
       TTL: ({ ttlMs }) => duration(ttlMs),
       Keys: ({ keyCount }) => keyCount,
       Locks: ({ locks, hasHiddenLocks }) => (hasHiddenLocks ? `${locks.length} shown, others hidden` : locks.length),
       Renewed: ({ renewed }) => renewed,
-      'Renewed by': ({ renewedBy }) => renewedBy,
-      Actions: (one) => buttons(revokeAction(one)),
+      ...(rows.some((one) => one.isRenewedByOther) && { 'Renewed by': ({ renewedBy }: Lease) => renewedBy }),
+      Actions: (one) => buttons(revokeAction(one.id, one)),
     },
   });
 }
@@ -84,7 +97,8 @@ export const leases: View = async (request) => {
   // Only the leader could order the leases by the time left.
   const ids = await request.access.searchLeases({
     from: request.text('from') === '' ? undefined : parseLeaseId('from', request.text('from')),
-    matches: (id) => search === '' || formatId(id).includes(search),
+    matches: (id, { client, user }) =>
+      search === '' || [formatId(id), client, user].some((text) => text.toLowerCase().includes(search)),
     limit: PAGE_ROWS + 1,
   });
   const next = ids[PAGE_ROWS];
@@ -98,7 +112,7 @@ export const leases: View = async (request) => {
   });
   return {
     title: 'Leases',
-    filters: [{ name: 'search', label: 'Lease ID' }],
+    filters: [{ name: 'search', label: 'Lease ID, client or user' }],
     blocks: [list],
     refreshMs: LIST_REFRESH_MS,
   };
@@ -125,10 +139,12 @@ export const lease: View = async (request) => {
   return {
     title: `Lease ${found.id}`,
     parents: [{ text: 'Leases', to: { screen: 'leases' } }],
-    actions: [revokeAction(found)],
+    actions: [revokeAction(found.id, found)],
     refreshMs: LIST_REFRESH_MS,
     blocks: [
       facts({
+        Client: clientCell(found),
+        User: userCell(found),
         'Time left': found.left ?? 'unknown',
         TTL: duration(found.ttlMs),
         Renewed: found.renewed,
@@ -141,21 +157,27 @@ export const lease: View = async (request) => {
   };
 };
 
-function revokeAction({ id, keyCount, locks, hasHiddenLocks }: Lease): Action {
+/** A member cannot revoke a part of a lease. Unless `isGrowing`, the action asks again if the lease has more than it has named. */
+function revokeAction(id: string, { keyCount, locks, hasHiddenLocks }: LeaseFacts, isGrowing = false): Action {
   const released = hasHiddenLocks
     ? 'all its locks, including those that you may not read'
     : pluralize(locks.length, 'lock');
+  const later = isGrowing ? ' Keys and locks that are attached meanwhile end too.' : '';
   return {
     name: 'revoke-lease',
     label: 'Revoke',
-    args: { lease: id },
+    args: { lease: id, ...(!isGrowing && { keys: `${keyCount}`, locks: `${locks.length}` }) },
     question: `Revoke the lease ${id}?`,
-    consequence: `This deletes ${pluralize(keyCount, 'key')} and releases ${released}. The client that owns the lease may keep running until it is notified.`,
+    consequence: `This deletes ${pluralize(keyCount, 'key')} and releases ${released}.${later} The client that owns the lease may keep running until it is notified.`,
   };
 }
 
 export const revokeLease: Act = async (request) => {
   const ID = parseLeaseId('lease', request.required('lease'));
+  const id = formatId(ID);
+  const now = request.text('keys') === '' ? undefined : request.access.lease(ID);
+  if (now !== undefined && (now.keyCount > request.number('keys') || now.locks.length > request.number('locks')))
+    throw new Conflict('the lease has gained keys or locks, so it was not revoked', revokeAction(id, now, true));
   await request.cluster.admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID });
-  return { done: `The lease ${formatId(ID)} was revoked.`, to: { screen: 'leases' } };
+  return { done: `The lease ${id} was revoked.`, to: { screen: 'leases' } };
 };

@@ -3,9 +3,15 @@
  * may become the leader that exports the metrics, so a member forwards each outcome to all its peers. Outcomes bypass
  * the log and are sent once: work that keeps failing is reported again.
  */
-import { OUTBOX_DIRECTORY, PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '../../../common/recipes/layouts.ts';
+import {
+  FEED_LAYOUT,
+  OUTBOX_DIRECTORY,
+  PARTITIONS_LAYOUT,
+  QUEUE_LAYOUT,
+  WORK_SET_LAYOUT,
+} from '../../../common/recipes/layouts.ts';
 import { OUTCOMES_MAX } from '../../../common/work-outcomes.ts';
-import { byteStringFrom } from '../../lib/bytes.ts';
+import { type ByteString, byteStringFrom } from '../../lib/bytes.ts';
 import type { Clock } from '../../lib/clock.ts';
 import type { RaftNode } from '../../node/raft-node.ts';
 import type { Caller } from '../../state/model/caller.ts';
@@ -15,6 +21,7 @@ import type { LostHolder } from '../diagnosis/lost-locks.ts';
 import { PeriodicTask } from '../periodic-task.ts';
 import type { BlockedLocks } from './blocked-locks.ts';
 import type { ExpiredRuns } from './expired-runs.ts';
+import { FailingFeeds } from './failing-feeds.ts';
 import type { FailingWork } from './failing-work.ts';
 import { HeldRows } from './held-rows.ts';
 import { HungJobs } from './hung-jobs.ts';
@@ -42,11 +49,15 @@ const INTERVAL_MS = 1_000;
 export const FORWARDED_MAX = 2 * OUTCOMES_MAX;
 
 /** The directory that precedes the last segment of the name, for the objects that are no locks. */
-const DIRECTORIES: Partial<Record<Subject | 'outbox', string>> = {
+const DIRECTORIES: Partial<Record<Subject, string>> = {
   'partition-set': PARTITIONS_LAYOUT.directory,
   'work-set': WORK_SET_LAYOUT.directory,
   queue: QUEUE_LAYOUT.directory,
-  outbox: OUTBOX_DIRECTORY,
+};
+/** The directories of the outcomes that have no `Subject`. */
+const OWN_DIRECTORIES: Partial<Record<ReportedOutcome['kind'], string>> = {
+  'feed-failed': FEED_LAYOUT.directory,
+  'rows-held': OUTBOX_DIRECTORY,
 };
 
 export class ReportedWork extends PeriodicTask {
@@ -54,6 +65,7 @@ export class ReportedWork extends PeriodicTask {
   readonly #stalls = new RecentStalls();
   readonly #hungJobs = new HungJobs();
   readonly #heldRows = new HeldRows();
+  readonly #feeds: FailingFeeds;
   #unsent: ReportedOutcome[] = [];
   /** The returned terms of healthy elections. A peer may know of a failure, so they get the room that `#unsent` leaves. */
   #unsentHealthy: ReportedOutcome[] = [];
@@ -61,6 +73,7 @@ export class ReportedWork extends PeriodicTask {
   constructor(deps: ReportedWorkDeps) {
     super(deps.clock, () => INTERVAL_MS);
     this.#deps = deps;
+    this.#feeds = new FailingFeeds(deps.state);
   }
 
   /** Ignores the outcomes of work that `caller` has no permission to do. */
@@ -81,7 +94,14 @@ export class ReportedWork extends PeriodicTask {
 
   problems(): readonly StuckWork[] {
     const now = this.#deps.clock.now();
-    return [this.#deps.failing, this.#stalls, this.#hungJobs, this.#heldRows].flatMap((known) => known.problems(now));
+    const others = [this.#stalls, this.#hungJobs, this.#heldRows];
+    return [...this.failures(), ...others.flatMap((known) => known.problems(now))];
+  }
+
+  /** Returns the elections, partition sets and feeds that keep failing, or only the one with this prefix. */
+  failures(only?: ByteString): readonly StuckWork[] {
+    const now = this.#deps.clock.now();
+    return [...this.#deps.failing.problems(now, only), ...this.#feeds.problems(now, only)];
   }
 
   protected check(): void {
@@ -92,6 +112,7 @@ export class ReportedWork extends PeriodicTask {
     this.#stalls.forgetOld(now);
     this.#hungJobs.forgetOld(now);
     this.#heldRows.forgetOld(now);
+    this.#feeds.forgetOld(now);
     const healthy = keepRare(this.#unsentHealthy.splice(0), FORWARDED_MAX - this.#unsent.length, kindAndGroupOf);
     const outcomes = [...this.#unsent.splice(0), ...healthy];
     if (outcomes.length === 0) return;
@@ -115,6 +136,7 @@ export class ReportedWork extends PeriodicTask {
     if (isStall(outcome)) this.#stalls.add(outcome, now);
     if (outcome.kind === 'job-hanging') this.#hungJobs.add(outcome, now);
     if (outcome.kind === 'rows-held') this.#heldRows.add(outcome, now);
+    if (outcome.kind === 'feed-failed') this.#feeds.add(outcome, now);
     if (outcome.kind === 'waits-timed-out') blockedLocks.timedOutLocally(outcome);
   }
 }
@@ -143,7 +165,7 @@ function holderOf(outcome: ReportedOutcome): LostHolder {
 
 /** Without this check, a finding could name another object than the one whose permission was checked. */
 function hasDirectory(outcome: ReportedOutcome): boolean {
-  const { name } = outcome;
-  const directory = DIRECTORIES[outcome.kind === 'rows-held' ? 'outbox' : subjectOf(outcome)];
+  const { kind, name } = outcome;
+  const directory = OWN_DIRECTORIES[kind] ?? DIRECTORIES[subjectOf(outcome)];
   return directory === undefined || name.slice(0, name.lastIndexOf('/') + 1).endsWith(directory);
 }

@@ -269,6 +269,8 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await page.getByRole('alert').getByText('has changed since you loaded it').waitFor();
     expectStatus(/409/);
     await page.keyboard.press('Escape');
+    await expectAccessible();
+    await press(button('Discard the edit'));
     expect(await value()).toBe('theirs');
     await visit('key', { key: 'maintenance', format: 'hex' });
     expect(await text()).toContain('74 68 65 69 72 73');
@@ -358,7 +360,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     expect(await page.evaluate('document.cookie + Object.keys(localStorage)')).toBe('theme');
 
     await visit('keys');
-    expect(await text()).toMatch(/Permission denied/i);
+    expect(await text()).toContain('Folders and keys that you may read');
     await expectAccessible();
     await press(page.getByRole('link', { name: 'config/' }));
     await row('limits').first().waitFor();
