@@ -20,6 +20,8 @@ const SMALL_PAGE = { rows: 100, pauseMs: 10 } as const;
 const RETRY_ROUND = { ms: 50, holdsMin: 2 } as const;
 /** A round without progress is followed by a pause of this many times its length. */
 const RETRY_PAUSE_FACTOR = 4;
+/** A sweep is repeated after `pauseMs`, or after `pauseFactor` times the length of a slow one. */
+const SWEEP = { pauseMs: 1_000, pauseFactor: 100 } as const;
 
 export interface DrainDeps {
   readonly table: OutboxTable;
@@ -39,6 +41,7 @@ interface Refused {
 export class Drain {
   readonly #deps: DrainDeps;
   #retryAt = -Infinity;
+  #sweepAt = -Infinity;
 
   constructor(deps: DrainDeps) {
     this.#deps = deps;
@@ -50,6 +53,7 @@ export class Drain {
     await table.takeOver(await batches.readRecord());
     for (;;) {
       stopSignal.throwIfAborted();
+      if (clock.now() >= this.#sweepAt) await this.#sweep();
       const { page, hasHolds } = await table.readPending();
       await this.#relay(this.#rowsOf(page), { hasHolds });
       const hasRetried = hasHolds && clock.now() >= this.#retryAt && (await this.#retryHolds());
@@ -58,6 +62,13 @@ export class Drain {
       if (hasRetried || page.length >= SMALL_PAGE.rows) continue;
       await pause(clock, page.length === 0 ? POLL_MS : SMALL_PAGE.pauseMs, stopSignal);
     }
+  }
+
+  async #sweep(): Promise<void> {
+    const { table, clock } = this.#deps;
+    const startedAt = clock.now();
+    await table.sweep();
+    this.#sweepAt = clock.now() + Math.max(SWEEP.pauseMs, SWEEP.pauseFactor * (clock.now() - startedAt));
   }
 
   #rowsOf(page: readonly Fields[]): readonly Row[] {

@@ -3,18 +3,18 @@ import { sqlStateOf } from '../../core/sql-state.ts';
 import type { Binding } from './binding.ts';
 import { DatabaseFailure, type Fields, textLiteral, type Transact } from './database.ts';
 import { ROW_BYTES, ROW_COLUMNS, type Row } from './row.ts';
+import { READ_SNAPSHOT, ScanStart } from './scan-start.ts';
 
 /** A page has at most this many rows, and ends with the row that reaches this many bytes. */
 export const PAGE_MAX = { rows: 1_000, bytes: 4 * 1024 * 1024 } as const;
-/** The most rows of a backlog that one scan lists. Each scan passes the index entries that VACUUM has not removed yet. */
-const LISTED_ROWS_MAX = 50_000;
-/** A page of this many rows indicates a backlog. */
-const BACKLOG_ROWS = 250;
+/** The deadline of the search for rows below the start of the scans. */
+const SWEEP_MS = 1_000;
 const DUE_HOLDS_MAX = 32;
 const COUNTED_ROWS_MAX = 1_000_000;
 /** The delay before a hold is retried doubles with each failure, from `baseMs` to 6.4 s. */
 const RETRY = { baseMs: 100, failuresMax: 7 } as const;
 const SUPERSEDED = 'QF003';
+const QUERY_CANCELED = '57014';
 
 const IS_PENDING = 'seq IS NOT NULL AND held_by IS NULL';
 
@@ -26,7 +26,11 @@ export interface Hold {
 
 /** Returns whether a statement has failed because of a rebind, or because another relay has taken the outbox over. */
 export function isSuperseded(error: unknown): boolean {
-  return error instanceof DatabaseFailure && sqlStateOf(error.cause) === SUPERSEDED;
+  return hasState(error, SUPERSEDED);
+}
+
+function hasState(error: unknown, sqlState: string): boolean {
+  return error instanceof DatabaseFailure && sqlStateOf(error.cause) === sqlState;
 }
 
 const hasId = (ids: readonly string[]): string => `id = ANY ('{${ids.join(',')}}')`;
@@ -44,9 +48,7 @@ export class OutboxTable {
   readonly #transact: Transact;
   readonly #binding: Binding;
   readonly #epoch: string;
-  /** The numbers of the pending rows that one snapshot has shown, and that were not read yet. */
-  #listed: string[] = [];
-  #hasBacklog = false;
+  readonly #start = new ScanStart();
 
   /** `epoch` is random, and has only hex digits. */
   constructor(transact: Transact, binding: Binding, epoch: string) {
@@ -64,26 +66,28 @@ export class OutboxTable {
     ]);
   }
 
-  /**
-   * Returns the next pending rows. The caller must delete or hold them before the next call. A cursor over `seq` would
-   * skip a transaction that commits late, so pages follow the list of one snapshot, and each list starts at the lowest `seq`.
-   */
+  /** Returns the pending rows with the lowest `seq`. The caller must delete or hold them before the next call. */
   async readPending(): Promise<{ readonly page: readonly Fields[]; readonly hasHolds: boolean }> {
-    if (this.#hasBacklog && this.#listed.length === 0) {
-      const oldest = `SELECT seq FROM quorate_outbox WHERE ${IS_PENDING} ORDER BY seq LIMIT ${LISTED_ROWS_MAX}`;
-      const [[list] = []] = await this.#read(
-        `SELECT string_agg(seq::text, ',' ORDER BY seq) AS seqs FROM (${oldest}) AS oldest`,
-      );
-      this.#listed = list?.['seqs']?.split(',') ?? [];
-    }
-    const wanted = this.#listed.slice(0, PAGE_MAX.rows);
-    const isWanted = wanted.length === 0 ? IS_PENDING : `${IS_PENDING} AND seq = ANY ('{${wanted.join(',')}}')`;
-    const anyHold = 'SELECT FROM quorate_outbox_holds LIMIT 1';
-    const [rows = [], holds = []] = await this.#read(page(isWanted, PAGE_MAX.rows), anyHold);
-    const last = rows.at(-1)?.['seq'];
-    this.#listed.splice(0, typeof last === 'string' ? wanted.indexOf(last) + 1 : wanted.length);
-    this.#hasBacklog = rows.length >= BACKLOG_ROWS;
+    const [[snapshot = {}] = [], rows = [], holds = []] = await this.#read(
+      READ_SNAPSHOT,
+      page(`${IS_PENDING} AND seq >= ${this.#start.sql}`, PAGE_MAX.rows),
+      'SELECT FROM quorate_outbox_holds LIMIT 1',
+    );
+    this.#start.advance(snapshot, rows.at(-1)?.['seq'] ?? undefined);
     return { page: rows, hasHolds: holds.length > 0 };
+  }
+
+  /** Starts the next scan at 0 if it would miss a row. Only a manual change, such as `setval`, can cause that. */
+  async sweep(): Promise<void> {
+    try {
+      const [, missed = []] = await this.#read(
+        `SET LOCAL statement_timeout = ${SWEEP_MS}`,
+        `SELECT FROM quorate_outbox WHERE ${IS_PENDING} AND seq < ${this.#start.sql} ORDER BY seq LIMIT 1`,
+      );
+      if (missed.length > 0) this.#start.reset();
+    } catch (error) {
+      if (!hasState(error, QUERY_CANCELED)) throw error;
+    }
   }
 
   async delete(rows: readonly Row[]): Promise<void> {

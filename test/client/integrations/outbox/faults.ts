@@ -10,7 +10,7 @@ import { type Fixture, range } from './fixture.ts';
 const QUERIES = {
   bind: /INSERT INTO quorate_outbox_binding/,
   'take over': /SET epoch/,
-  'list backlog': /string_agg/,
+  sweep: /AND seq < /,
   'read pending': /SELECT FROM quorate_outbox_holds LIMIT 1/,
   'find holds': /SELECT name FROM/,
   hold: /INSERT INTO quorate_outbox_holds/,
