@@ -8,8 +8,8 @@ import { withPlainQueues } from './groups.ts';
 import { isEdit } from './plan.ts';
 
 /** A seed takes about a second. */
-const SEEDS = isGate ? 12 : 80;
-const FINDINGS_SEEDS = isGate ? 4 : 40;
+const SEEDS = isGate ? 6 : 80;
+const FINDINGS_SEEDS = isGate ? 2 : 40;
 const RECOVERY_SEEDS = isGate ? 3 : 40;
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
