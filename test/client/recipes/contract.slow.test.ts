@@ -14,6 +14,7 @@ import { workerRows } from './contract/worker-rows.ts';
 
 const table: Readonly<Record<string, RecipeRow>> = { ...lockRows, ...workerRows, ...dataRows };
 const NOT_RECIPES = [
+  'workDeps',
   'constructor',
   'state',
   'isExactlyOnce',
