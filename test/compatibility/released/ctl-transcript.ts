@@ -8,7 +8,7 @@ export interface RecordedCommand extends Omit<Outcome, 'bytes'> {
   readonly command: string;
 }
 
-/** The JSON fields that may be missing, each with its upgrade step in CHANGELOG.md. */
+/** The JSON fields that may be missing, each with its entry in CHANGELOG.md. */
 const REMOVED_FIELDS = ['.consumers[].isExcluded: boolean'];
 
 /** Parses a file that test/ctl/transcript.ts wrote. */
