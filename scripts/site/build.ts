@@ -36,6 +36,7 @@ const typedoc = {
 };
 write('typedoc.json', JSON.stringify(typedoc));
 run(join(site, '../api-docs'), 'node_modules/typedoc/bin/typedoc', '--options', join(dist, 'typedoc.json'));
+// This index replaces docs/reference/api.md, which only explains the build.
 write('pages/reference/api.md', apiIndex(JSON.parse(readFileSync(join(dist, 'api.json'), 'utf8')) as Reflection));
 
 run(site, 'node_modules/vitepress/bin/vitepress.js', 'build');

@@ -87,7 +87,6 @@ export function sidebar(): SidebarGroup[] {
           text: text.replaceAll('`', '').replace(/^(?!etcd|quorate)[a-z]/, (letter) => letter.toUpperCase()),
           link: `/${sitePath(linkTarget(CONTENTS, link)).replace(/(index)?\.md$/, '')}${anchor}`,
         }));
-      if (heading === 'Reference') items.unshift({ text: 'API reference', link: '/reference/api' });
       return { text: index === 0 ? 'Introduction' : heading, collapsed: index > 1, items };
     });
 }
