@@ -15,7 +15,7 @@ export function addStoreMetrics(metrics: MetricSet, sources: Sources): void {
   for (const name of ['etcd_disk_backend_commit_duration_seconds', 'etcd_disk_wal_write_duration_seconds']) {
     metrics.histogram(
       name,
-      'Latency of all disk writes. The log and the state share each write.',
+      'Latency of all writes to the log and to RocksDB.',
       stats.writes.lifetime,
     );
   }

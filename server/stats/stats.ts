@@ -15,7 +15,7 @@ const WAIT_SECONDS = exponentialBounds(0.001, 4, 8);
 export class Stats {
   /** Latency of disk writes with fsync. */
   readonly syncs: Timings;
-  /** Latency of all disk writes, with or without fsync. The log and the state share each write. */
+  /** Latency of all writes to the log and to RocksDB, with or without fsync. */
   readonly writes: Timings;
   /** Time in seconds to read a snapshot for a peer or a backup. */
   readonly snapshots = new Histogram(exponentialBounds(0.01, 2, 17));

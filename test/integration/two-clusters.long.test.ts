@@ -321,7 +321,7 @@ describe.concurrent('a member on a restored volume', () => {
 
     expect(await (await site.start('c')).done).toBe('clusterConflict');
     expect(site.logs.c).toContain('quoratectl members replace');
-    expect(await site.identity('c')).toMatchObject({ formatVersion: 5, logFault: 'otherHistory' });
+    expect(await site.identity('c')).toMatchObject({ formatVersion: 6, logFault: 'otherHistory' });
     await expect(site.start('c')).rejects.toMatchObject({ reason: 'clusterConflict' });
     site.start('c', { 'listen-metrics-urls': 'http://127.0.0.1:0' }).catch(() => undefined);
     const doctor = async () => (await runCtl([`--endpoints=${a.clientUrls.join()}`, 'doctor', '-o', 'raw'])).output;
