@@ -13,6 +13,7 @@ import { leaveMsMax } from './membership/leave.ts';
 import type { Clock, Timer } from './lib/clock.ts';
 import type { Logger } from './lib/logger.ts';
 import type { LogSettings, ProcessLogger } from './host/pino-logger.ts';
+import { refusePermissionModel } from './host/permission-model.ts';
 import type { RunningServer } from './host/running-server.ts';
 
 /** Starts a member. Rejects with FatalError if the cause has an exit code of its own. */
@@ -48,12 +49,12 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
     host.printOut(loaded.action === 'help' ? usage() : `quorate ${ownVersion()}\n`);
     return 'stopped';
   }
-  // Refuse a directory that holds etcd's data. startServer checks this too, but here the message can show migration
-  // commands with the user's own flags, as plain text instead of a JSON log line.
-  const refusal = etcdDataRefusal(loaded.config.dataDir, host.args);
-  if (refusal !== undefined) {
-    host.printError(`quorate: ${refusal}\n`);
-    return 'badDataDir';
+  try {
+    checkDataDir(loaded.config.dataDir, host.args);
+  } catch (error) {
+    if (!(error instanceof FatalError)) throw error;
+    host.printError(`quorate: ${error.message}\n`);
+    return error.reason;
   }
   const logger = host.createLogger(loaded.config);
   for (const warning of loaded.warnings) logger.warn(warning);
@@ -74,6 +75,17 @@ function load(host: HostProcess): LoadedConfig | undefined {
     host.printError(`quorate: ${error.message}\n`);
     return undefined;
   }
+}
+
+/**
+ * Throws FatalError for a data directory that the member cannot use. startServer checks this too, but here no log file
+ * exists yet, and the message can show migration commands with the user's own flags, as plain text instead of JSON.
+ */
+function checkDataDir(dataDir: string, args: readonly string[]): void {
+  if (dataDir === ':memory:') return;
+  refusePermissionModel(dataDir);
+  const refusal = etcdDataRefusal(dataDir, args);
+  if (refusal !== undefined) throw new FatalError('badDataDir', refusal);
 }
 
 async function runMember(host: HostProcess, logger: Logger, config: ServerConfig, start: StartServer) {

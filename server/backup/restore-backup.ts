@@ -7,6 +7,7 @@ import { successorId } from '../../common/cluster-lineage.ts';
 import { randomId } from '../rpc/admin/random-id.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { heapLimitBytes } from '../host/heap-limit.ts';
+import { refusePermissionModel } from '../host/permission-model.ts';
 import type { Clock } from '../lib/clock.ts';
 import { nodeSecrets } from '../secrets/node-secrets.ts';
 import { LeasedKeys } from '../state/lease/leased-keys.ts';
@@ -43,6 +44,7 @@ type Inspection = Pick<RestoreJob, 'config' | 'bumpRevision'> & Pick<RestoreMemb
 
 /** Runs the restore, and returns the lines of its summary. */
 export async function restoreBackup(job: RestoreJob): Promise<readonly string[]> {
+  refusePermissionModel(job.config.dataDir);
   if (!job.replaces) return restoreTo(job.config.dataDir, job);
   await refuseRunningPeers(job.config);
   const { result, formerData } = await replaceData(job.config.dataDir, (staging) => restoreTo(staging, job));

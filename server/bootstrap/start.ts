@@ -6,6 +6,7 @@ import { ownVersion } from '../../common/platform/package-root.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { FatalError } from '../host/exit-codes.ts';
 import { heapLimitBytes } from '../host/heap-limit.ts';
+import { refusePermissionModel } from '../host/permission-model.ts';
 import type { RunningServer } from '../host/running-server.ts';
 import { ProbeServer } from '../http/probe-server.ts';
 import { type Clock, systemClock } from '../lib/clock.ts';
@@ -60,6 +61,7 @@ export interface ServerDependencies {
 }
 
 export async function startMember(given: ServerConfig, dependencies: ServerDependencies): Promise<RunningServer> {
+  refusePermissionModel(given.dataDir);
   const config = await withResolvedDataDir(given);
   const dataPath = { configured: resolve(given.dataDir), isRelative: !isAbsolute(given.dataDir) };
   const context = await createContext(config, dependencies, dataPath);
@@ -113,7 +115,7 @@ async function createContext(
 ): Promise<StartContext> {
   const { logger = silentLogger, clock = systemClock, signal } = dependencies;
   const { name, dataDir } = config;
-  checkEtcdData(config, logger);
+  if (dataDir !== ':memory:') checkEtcdData(config, logger);
   const tokens = await loadTokenScheme(config, clock);
   logger.info('starting', { version: ownVersion(), name, dataDir });
   const stats = new Stats(systemClock);

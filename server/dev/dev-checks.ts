@@ -6,6 +6,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { FatalError } from '../host/exit-codes.ts';
+import { refusePermissionModel } from '../host/permission-model.ts';
 import { messageOf } from '../lib/quorate-error.ts';
 import { IDENTITY_FILE } from '../storage/data-dir/data-directory.ts';
 import { systemErrorCode, ifExists } from '../storage/files.ts';
@@ -32,6 +33,7 @@ export async function checkPorts(members: readonly DevMember[]): Promise<void> {
  * peer URLs, so a cluster keeps its size and its ports. A single member has no peers, and may change its port.
  */
 export async function claimDataDir(dataDir: string, layout: DevLayout): Promise<void> {
+  refusePermissionModel(dataDir);
   const refusal = (text: string, cause?: unknown): FatalError =>
     new FatalError('badDataDir', `--data-dir ${dataDir} ${text}`, { cause });
   const unusable = (error: unknown): never => {

@@ -17,7 +17,7 @@ export const exitCodes = {
   cannotListen: 6,
   /** An internal invariant was violated. This is a bug: please report it with the log. */
   invariantBroken: 7,
-  /** The storage engine is not installed, or does not run on this platform. */
+  /** The storage engine is not installed or does not run on this platform, or Node.js forbids fsync. */
   storageUnavailable: 8,
   /** The shutdown timed out, or a second signal forced an immediate exit. */
   stopForced: 9,

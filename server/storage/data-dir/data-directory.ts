@@ -116,6 +116,8 @@ export function holdsMember(directory: string): boolean {
     const { phase } = parseIdentity(readFileSync(join(directory, IDENTITY_FILE), 'utf8'));
     return phase === 'ready' || phase === 'joining';
   } catch (error) {
+    // Node.js's permission model has denied the read, and would make existsSync throw. It allows no member on disk.
+    if (systemErrorCode(error) === 'ERR_ACCESS_DENIED') return false;
     return existsSync(join(directory, IDENTITY_FILE)) || (systemErrorCode(error) === 'EACCES' && existsSync(directory));
   }
 }
