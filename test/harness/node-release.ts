@@ -50,3 +50,9 @@ export async function newestNpmPath(): Promise<string | undefined> {
   });
   return [npmBin, process.env['PATH']].join(delimiter);
 }
+
+/** Returns the executable of the newest pnpm, if it is available. */
+export async function newestPnpm(): Promise<string | undefined> {
+  const folder = await downloadPackage('@pnpm/exe.linux-x64@12.32.0');
+  return folder === undefined ? undefined : join(folder, 'pnpm');
+}
