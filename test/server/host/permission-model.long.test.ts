@@ -36,7 +36,7 @@ const onDisk = `createConfig(${JSON.stringify({ ...ANY_PORTS, 'data-dir': 'data'
 const inMemory = `const server = await startServer({ dataDir: ':memory:' });
   const client = await connect(server);
   await client.kv.put('key', 'stored');
-  console.log((await client.kv.get('key'))?.value);
+  console.log((await client.kv.get('key'))?.text());
   await client.close();
   await server.stop();`;
 
@@ -51,7 +51,7 @@ describe.each([
     { name: 'quorate restore', args: async () => ['restore', '-', '--replace', ...portFlags] },
     { name: 'quorate import-etcd', args: async () => ['import-etcd', '-', ...portFlags] },
   ])('$name refuses a data directory, and creates no file', async ({ args }) => {
-    const { status, stderr } = node(...flags, command, ...(await args()), '--data-dir=data');
+    const { status, stderr } = node(...flags, '--allow-net', command, ...(await args()), '--data-dir=data');
     expect(stderr).toMatch(REFUSAL);
     expect(status).toBe(exitCodes.storageUnavailable);
     expect(readdirSync(folder)).toEqual([]);
