@@ -46,7 +46,8 @@ const pnpmTarballSetting = /`(allowBuilds: [^`]*)`/.exec(tutorial)?.[1] ?? '';
 
 /** Fills `folder` with links to pnpm and to the few programs of `PATH` that an installation may use. None is a compiler. */
 async function linkPrograms(folder: string, PATH: string): Promise<void> {
-  const names = 'node npm git bash sh basename cat dirname mkdir sed uname';
+  // Without npx, pnpm downloads an npm of its own.
+  const names = 'node npm npx git bash sh basename cat dirname mkdir sed uname';
   const { stdout } = await run('bash', ['-ec', `type -P ${names}`], { env: { PATH } });
   await mkdir(folder);
   for (const program of [pnpm, ...stdout.trim().split('\n')]) await symlink(program, join(folder, basename(program)));
