@@ -3,6 +3,7 @@
  * strictest TypeScript settings.
  */
 import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -41,7 +42,9 @@ async function dependenciesOf(name: string, seen = new Set<string>()): Promise<R
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(
     await readFile(join(place, 'package.json'), 'utf8'),
   ) as { dependencies?: Record<string, string>; optionalDependencies?: Record<string, string> };
-  for (const dependency of Object.keys({ ...dependencies, ...optionalDependencies })) {
+  // npm installs only the native builds for this platform.
+  const installed = Object.keys(optionalDependencies).filter((one) => existsSync(join(root, 'node_modules', one)));
+  for (const dependency of [...Object.keys(dependencies), ...installed]) {
     await dependenciesOf(dependency, seen);
   }
   return seen;

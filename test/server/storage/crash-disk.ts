@@ -1,4 +1,5 @@
 /** A member's log and state in memory, with injected delays, faults and crashes. Only one store can have it open. */
+import { ownCopy } from '../../../common/own-copy.ts';
 import { type Engine, EngineError, type EngineFiles, type EngineOp } from '../../../server/storage/engine/engine.ts';
 import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.ts';
 import { MemoryBinding } from '../../../server/storage/engine/memory-engine.ts';
@@ -26,6 +27,11 @@ export function engineFiles(isDamaged: () => boolean): EngineFiles {
     repair: async () => [],
     hasRoom: async () => true,
   };
+}
+
+function copyOf(op: EngineOp): EngineOp {
+  const key = ownCopy(op.key);
+  return op.type === 'put' ? { type: 'put', key, value: ownCopy(op.value) } : { type: 'del', key };
 }
 
 export class CrashDisk {
@@ -101,7 +107,8 @@ export class CrashDisk {
     };
     binding.write = async (ops) => {
       await this.#step('write');
-      this.#unflushed.push(ops);
+      // The buffers of a batch are parts of larger ones, which tests of retained memory would count.
+      this.#unflushed.push(ops.map(copyOf));
       await write(ops);
     };
     binding.flush = async () => {

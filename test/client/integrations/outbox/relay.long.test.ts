@@ -4,6 +4,7 @@ import { createOutbox } from '../../../../client/integrations/outbox/index.ts';
 import { MaintenanceDefinition } from '../../../../proto/gen/etcd/maintenance.ts';
 import { seededRandom } from '../../../../server/lib/random.ts';
 import { FaultProxy } from '../../../harness/fault-proxy.ts';
+import { freePort } from '../../../harness/ports.ts';
 import { type RunningProcess, startProcess } from '../../../harness/process.ts';
 import { fileWith } from '../../auth-fixture.ts';
 import { compileProgram } from '../../compile-program.ts';
@@ -100,7 +101,8 @@ describe.skipIf(!requireDatabase('postgres'))('relayOutbox', () => {
   });
 
   it('outlasts broken connections and outages of both systems', async () => {
-    const fixture = await openOutbox(port(), {});
+    // The client would otherwise bypass its proxy through the member's advertised address.
+    const fixture = await openOutbox(port(), { 'advertise-client-urls': `http://127.0.0.1:${await freePort()}` });
     const toCluster = await proxyTo(fixture, new URL(fixture.member.clientUrls[0] ?? '').host);
     const toDatabase = await proxyTo(fixture, `127.0.0.1:${port()}`);
     const pool = fixture.newPool({ port: portOf(toDatabase) }).removeAllListeners('error');
