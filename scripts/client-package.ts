@@ -19,6 +19,9 @@ const OWN_CODE = /^(?:cjs\/)?(?:client|common)\//;
 const RUNTIME = ['proto-int64', 'wire/binary-encoding', 'wire/text-encoding', 'wire/varint'];
 /** The `.proto` files for clients in other languages, at the same paths as in the package `quorate`. */
 const PUBLIC_PROTOS = ['proto/etcd', 'proto/quorate/v1'];
+const INDENTATION = /^(?: {4})+/gm;
+/** A doc comment that has its lines to itself. */
+const DOC_COMMENT = /^ *\/\*\*(?:[^*]|\*(?!\/))*\*\/\n/;
 
 /** Writes the package to client/dist/package. It needs the complete folder dist/. */
 export async function assembleClientPackage(): Promise<void> {
@@ -44,15 +47,21 @@ export async function assembleClientPackage(): Promise<void> {
 async function addFile(file: string): Promise<void> {
   const wire = specifier(file, `${file.startsWith('cjs/') ? 'cjs/' : ''}protobuf/wire/binary-encoding.js`);
   const code = (await readFile(join(root, 'dist', file), 'utf8')).replaceAll('@bufbuild/protobuf/wire', wire);
-  await write(file, /\.[jt]s$/.test(file) ? indentWithTabs(file, code) : code);
+  await write(file, /\.[jt]s$/.test(file) ? shrink(file, code) : code);
 }
 
-/** A sixth of the code is indentation. The lines inside a template literal, such as SQL, keep their text. */
-function indentWithTabs(file: string, code: string): string {
-  const texts = file.endsWith('.js') ? [...templateTextsIn(parseAst(code))] : [];
-  return code.replaceAll(/^(?: {4})+/gm, (spaces: string, at: number) =>
-    texts.some(({ start, end }) => start <= at && at < end) ? spaces : '\t'.repeat(spaces.length / 4),
-  );
+/**
+ * Indents with tabs, because a sixth of the code is indentation. JavaScript files also lose their doc comments: editors
+ * show those of the type declarations. The lines inside a template literal, such as SQL, keep their text.
+ */
+function shrink(file: string, code: string): string {
+  const isJavaScript = file.endsWith('.js');
+  const texts = isJavaScript ? [...templateTextsIn(parseAst(code))] : [];
+  const pattern = isJavaScript ? new RegExp(`${DOC_COMMENT.source}|${INDENTATION.source}`, 'gm') : INDENTATION;
+  return code.replaceAll(pattern, (match: string, at: number) => {
+    if (texts.some(({ start, end }) => start <= at && at < end)) return match;
+    return DOC_COMMENT.test(match) ? '' : '\t'.repeat(match.length / 4);
+  });
 }
 
 /** Yields the positions of the texts of template literals that span several lines. */
