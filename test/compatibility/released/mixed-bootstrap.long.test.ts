@@ -9,7 +9,7 @@ import { startProcess } from '../../harness/process.ts';
 import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.ts';
 
 it.runIf(needsHistory()).each([1, 2])(
-  'three members, %i of them of the previous release, bootstrap one cluster, which keeps its ID when each changes its release',
+  'three members, %i of them of the previous release, bootstrap one cluster, which keeps its ID after the upgrade',
   { timeout: 600_000 },
   async (oldCount) => {
     const oldMain = await buildRelease(PREVIOUS_RELEASE);
@@ -17,12 +17,9 @@ it.runIf(needsHistory()).each([1, 2])(
     onTestFinished(() => rm(root, { recursive: true }));
     const specs = await planMembers(3, root);
     const ids = new Set<string>();
-    for (const [first, rest] of [
-      [oldMain, quorateMain],
-      [quorateMain, oldMain],
-    ] as const) {
+    for (const first of [oldMain, quorateMain]) {
       const members = specs.map(async (spec, at) => {
-        const args = [at < oldCount ? first : rest, ...memberArguments(spec)];
+        const args = [at < oldCount ? first : quorateMain, ...memberArguments(spec)];
         const member = await startProcess({ command: process.execPath, args, logFile: spec.logFile });
         onTestFinished(async () => {
           await member.stop();

@@ -45,7 +45,7 @@ module.exports = ({ sdk, trackCalls, knex, drizzle }) => {
 
   return [
     {
-      // Graceful shutdown, queue. The client cannot observe a listener, so it acknowledges a job that has stopped early.
+      // Graceful shutdown, queue. The client cannot observe the service's own signal, so it acknowledges a job that stopped early.
       name: 'a half-sent newsletter that is acknowledged at shutdown',
       failure: 'recipients were skipped',
       async scenario(cluster, isFixed) {
@@ -59,13 +59,11 @@ module.exports = ({ sdk, trackCalls, knex, drizzle }) => {
             await sleep(2_500);
           }
         });
-        start(cluster, ['a', 'b'], async (client) => {
+        start(cluster, ['a', 'b'], async (client, _name, stopping) => {
           const sendIssue = async (job) => {
-            let isStopped = false;
-            job.stopSignal.addEventListener('abort', () => (isStopped = true));
             for (const recipient of range(5)) {
               if (isFixed) job.stopSignal.throwIfAborted();
-              else if (isStopped && !job.signal.aborted) break;
+              else if (stopping.aborted) break;
               await mailer.send(`${job.value}/${recipient}`);
               await sleep(200);
             }
