@@ -13,11 +13,7 @@ export function addStoreMetrics(metrics: MetricSet, sources: Sources): void {
   const { node, store, stats, writtenBytes, quotaBytes } = sources;
   metrics.histogram('etcd_disk_wal_fsync_duration_seconds', 'Latency of disk writes with fsync.', stats.syncs.lifetime);
   for (const name of ['etcd_disk_backend_commit_duration_seconds', 'etcd_disk_wal_write_duration_seconds']) {
-    metrics.histogram(
-      name,
-      'Latency of all writes to the log and to RocksDB.',
-      stats.writes.lifetime,
-    );
+    metrics.histogram(name, 'Latency of all writes to the log and to RocksDB.', stats.writes.lifetime);
   }
   metrics.histogram(
     'etcd_disk_backend_snapshot_duration_seconds',
