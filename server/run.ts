@@ -43,18 +43,18 @@ export const stopTimeoutMs = 5000;
 const threadPoolSizeAdvised = 16;
 
 export async function run(host: HostProcess, start: StartServer): Promise<ExitReason> {
-  const loaded = load(host);
-  if (loaded === undefined) return 'badConfig';
+  let loaded: LoadedConfig;
+  try {
+    loaded = loadConfig(host.args, host.environment);
+    if (loaded.action === 'run') checkDataDir(loaded.config.dataDir, host.args);
+  } catch (error) {
+    if (!(error instanceof ConfigError || error instanceof FatalError)) throw error;
+    host.printError(`quorate: ${error.message}\n`);
+    return error instanceof FatalError ? error.reason : 'badConfig';
+  }
   if (loaded.action !== 'run') {
     host.printOut(loaded.action === 'help' ? usage() : `quorate ${ownVersion()}\n`);
     return 'stopped';
-  }
-  try {
-    checkDataDir(loaded.config.dataDir, host.args);
-  } catch (error) {
-    if (!(error instanceof FatalError)) throw error;
-    host.printError(`quorate: ${error.message}\n`);
-    return error.reason;
   }
   const logger = host.createLogger(loaded.config);
   for (const warning of loaded.warnings) logger.warn(warning);
@@ -65,16 +65,6 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
   logger.info('exiting', { reason });
   await logger.close();
   return reason;
-}
-
-function load(host: HostProcess): LoadedConfig | undefined {
-  try {
-    return loadConfig(host.args, host.environment);
-  } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
-    host.printError(`quorate: ${error.message}\n`);
-    return undefined;
-  }
 }
 
 /**
