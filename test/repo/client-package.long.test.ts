@@ -1,9 +1,10 @@
 /** Installs `@quorate/client` with npm: alone, and beside `quorate` as a development dependency. */
 import { execFile } from 'node:child_process';
-import { copyFile, lstat, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, glob, lstat, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { parseAst } from 'rollup/parseAst';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { useMembers } from '../harness/etcd.ts';
 import { compilerOf, npmEnvironment, pack, packClient, preferNpmCache } from '../harness/package.ts';
@@ -69,6 +70,23 @@ describe('@quorate/client alone', () => {
     expect(ours.files.filter((file) => /\.node$|binding\.gyp$/.test(file))).toEqual([]);
     expect(ours.bytes / theirs.bytes).toBeLessThanOrEqual(1.5);
     expect(ours.diskBytes / theirs.diskBytes).toBeLessThanOrEqual(1.5);
+  });
+
+  it('has the same code as the full package, including the indentation of its SQL', async () => {
+    const installed = join(alone, 'node_modules/@quorate/client/dist');
+    const files = await Array.fromAsync(glob('{cjs/,}client/**/*.js', { cwd: installed }));
+    const treeOf = async (path: string): Promise<string> =>
+      JSON.stringify(parseAst(await readFile(path, 'utf8')), (key, value) => {
+        if (key === 'start' || key === 'end') return undefined;
+        // The client package has its own copy of this module.
+        if (typeof value === 'string' && /protobuf\/wire/.test(value)) return 'wire';
+        return typeof value === 'bigint' ? String(value) : value;
+      });
+    const changed: string[] = [];
+    for (const file of files)
+      if ((await treeOf(join(installed, file))) !== (await treeOf(join(root, 'dist', file)))) changed.push(file);
+    expect(files.length).toBeGreaterThan(0);
+    expect(changed).toEqual([]);
   });
 
   it.each(['import', 'require'])('holds a lock and makes admin calls when loaded with %s', async (load) => {
