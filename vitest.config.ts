@@ -8,8 +8,11 @@
  *             QUORATE_GATE=1 limits the project to `*.gate.long.test.ts`.
  *   soak      The long test that saturates the machine and must lose no lease. It runs alone, after all others.
  *   grpc-js   The conformance suite again, on members that run with `--grpc-server=grpc-js`.
+ *
+ * The gate also omits the tests that have the tag `expensive`.
  */
 import { availableParallelism } from 'node:os';
+import { normalizePath } from 'vite';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { isGate, isNightly } from './test/harness/seed.ts';
@@ -35,6 +38,13 @@ const TOOL_TESTS = [
   'test/verification/sim/workload/faulty-watches',
 ].map((stem) => `${stem}.slow.test.ts`);
 
+const root = RegExp.escape(normalizePath(import.meta.dirname));
+/**
+ * In slow tests, Node.js imports the product's source, which runs faster than after Vitest's transform. `vi.mock` and
+ * `vi.resetModules` do not affect these modules.
+ */
+const server = { deps: { external: [new RegExp(`^${root}/(?:client|common|console|ctl|proto|server|testing)/`)] } };
+
 /** Nightly runs search for races and measure latency, so each file gets the whole machine. */
 const longOptions = { fileParallelism: !isNightly, testTimeout: isNightly ? 3_000_000 : 600_000 };
 
@@ -56,7 +66,13 @@ export default defineConfig({
     // Test files share no state, and a process for each file would cost more than most of them.
     isolate: false,
     // The workers share the cores, so these flags minimize the CPU time of garbage collection instead of its pauses.
-    execArgv: ['--max-semi-space-size=32', '--min-semi-space-size=16', '--single-threaded-gc'],
+    execArgv: [
+      '--max-semi-space-size=64',
+      '--min-semi-space-size=64',
+      '--initial-old-space-size=1024',
+      '--single-threaded-gc',
+    ],
+    tags: [{ name: 'expensive', description: 'Takes several seconds. The gate omits it.' }],
     // Shares transformed modules between projects and runs. Otherwise each project transforms the same sources again.
     fsModuleCache: true,
     // Tests of real processes often wait for timers, and one more worker uses that time. With two more, they are flaky.
@@ -72,7 +88,7 @@ export default defineConfig({
     hookTimeout: 120_000,
     projects: [
       { extends: true, test: { name: 'unit', include: ['test/**/*.test.ts'], exclude: [slowTests, longTests] } },
-      { extends: true, test: { name: 'slow', include: [slowTests], exclude: isGate ? TOOL_TESTS : [] } },
+      { extends: true, test: { server, name: 'slow', include: [slowTests], exclude: isGate ? TOOL_TESTS : [] } },
       {
         extends: true,
         test: { ...longOptions, name: 'long', include: [isGate ? gateTests : longTests], exclude: soakTests },

@@ -52,7 +52,9 @@ describe('the commands without a build', () => {
     expect(await quoratectl('locks', 'run', 'deploy', '--', 'echo', 'locked')).toBe('locked\n');
   });
 
-  it('save a backup in the worker thread, and restore it with the server beside quoratectl', async () => {
+  it('save a backup in the worker thread, and restore it with the server beside quoratectl', {
+    tags: 'expensive',
+  }, async () => {
     await quoratectl('put', 'key', 'value');
     await quoratectl('backup', 'save', 'backup.db');
     expect(await logOf(member)).not.toContain('cannot start the backup worker');
@@ -60,11 +62,15 @@ describe('the commands without a build', () => {
     expect(await readdir(join(copy, 'restored'))).toContain('identity.json');
   });
 
-  it.runIf(needsLinux())('size the thread pool before libuv starts its default of four threads', async () => {
-    const small = await startMember('small', await freePorts(2), { UV_THREADPOOL_SIZE: '4' });
-    onTestFinished(() => small.signal('SIGKILL'));
-    await untilReady(small);
-    // The pools differ by 12 threads. The margin is for the engine's threads, which start on demand.
-    expect((await threadsOf(member)) - (await threadsOf(small))).toBeGreaterThan(8);
-  });
+  it.runIf(needsLinux())(
+    'size the thread pool before libuv starts its default of four threads',
+    { tags: 'expensive' },
+    async () => {
+      const small = await startMember('small', await freePorts(2), { UV_THREADPOOL_SIZE: '4' });
+      onTestFinished(() => small.signal('SIGKILL'));
+      await untilReady(small);
+      // The pools differ by 12 threads. The margin is for the engine's threads, which start on demand.
+      expect((await threadsOf(member)) - (await threadsOf(small))).toBeGreaterThan(8);
+    },
+  );
 });

@@ -149,7 +149,9 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     return instances;
   }
 
-  it.concurrent('repeats no cron tick and never has two leaders while NestJS instances are killed', async (context) => {
+  it.concurrent('repeats no cron tick and never has two leaders while NestJS instances are killed', {
+    tags: 'expensive',
+  }, async (context) => {
     await runUnderKills((number) => start(context, `nest-${number}`, [join(project, 'nestjs-app.cjs')]));
   });
 

@@ -443,7 +443,9 @@ describe.each(column('run'))('client.%s, which runs a callback under a lock,', (
 });
 
 describe.each(column('subscriptions').flatMap(([, own]) => Object.entries(own)))('%s', (_, prepare) => {
-  it('fails with TOO_MANY_WAITING when it has more subscribers than the client allows', async () => {
+  it('fails with TOO_MANY_WAITING when it has more subscribers than the client allows', {
+    tags: 'expensive',
+  }, async () => {
     const subscribe = await prepare(client);
     const flood = async () => Promise.all(Array.from({ length: SUBSCRIBERS_MAX + 1 }, subscribe));
     // Only the client enforces these limits, so the member need not process the flood.

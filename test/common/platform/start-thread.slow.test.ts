@@ -39,7 +39,7 @@ it.each([
   expect(await run(PRINT_DNS_ORDER, nodeOptions)).toEqual({ stdout: `${nodeOptions}\nipv4first`, threads });
 });
 
-it('the threads of RocksDB, a backup and the lease renewer run no preload', async () => {
+it('the threads of RocksDB, a backup and the lease renewer run no preload', { tags: 'expensive' }, async () => {
   const program = `
     import { connect } from ${url('client/index.ts')};
     import { createConfig, startServer } from ${url('server/index.ts')};

@@ -133,11 +133,8 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       ...[...ifRecorded('one-rocksdb'), ...ifRecorded('one-classic')].map((archive) => ({ archive, members: 1 })),
       { archive: 'three-classic', members: 3 },
     ];
-    const smallestOfEachEngine = ['rocksdb', 'classic'].map((engine) =>
-      archives.find(({ archive }) => archive.endsWith(engine)),
-    );
 
-    it.for(archives.filter((one) => !isAbridged || smallestOfEachEngine.includes(one)))(
+    it.for(isAbridged ? archives.slice(0, 1) : archives)(
       'the data directory $archive opens with all data, and the state of its recipes is readable',
       async ({ archive, members }) => {
         const specs = await unpackMembers(archive, members, root, release);
@@ -201,32 +198,36 @@ it.runIf(requirePeer('quorate'))('a member that release bbed14d6 removed stays s
   expect(member.exit()).toMatchObject({ code: 11 });
 });
 
-describe.runIf(requirePeer('quorate') && !isGate)('the cluster of release 285f7154', { timeout: timeoutMs }, () => {
-  const unpack = async () =>
-    (await unpackMembers('three-classic', 3, root, '285f7154')) as [MemberSpec, MemberSpec, MemberSpec];
+describe.runIf(requirePeer('quorate'))(
+  'the cluster of release 285f7154',
+  { tags: 'expensive', timeout: timeoutMs },
+  () => {
+    const unpack = async () =>
+      (await unpackMembers('three-classic', 3, root, '285f7154')) as [MemberSpec, MemberSpec, MemberSpec];
 
-  it('keeps the state of its recipes after --force-new-cluster', async () => {
-    const [first] = await unpack();
-    const spec = { ...first, peerListenUrl: `http://127.0.0.1:${await freePort()}` };
-    const forced = await startMember('quorate', spec, ['--force-new-cluster']);
-    started.push(forced);
-    await untilServing(forced, spec.endpoint);
-    await checkSample('285f7154', [spec.endpoint], 'recovered');
-  });
+    it('keeps the state of its recipes after --force-new-cluster', async () => {
+      const [first] = await unpack();
+      const spec = { ...first, peerListenUrl: `http://127.0.0.1:${await freePort()}` };
+      const forced = await startMember('quorate', spec, ['--force-new-cluster']);
+      started.push(forced);
+      await untilServing(forced, spec.endpoint);
+      await checkSample('285f7154', [spec.endpoint], 'recovered');
+    });
 
-  it('is reported as data-left-behind when a member returns beside a new cluster', async () => {
-    const [first, second, survivor] = await unpack();
-    const initialCluster = `m1=${first.peerUrl},m2=${second.peerUrl}`;
-    await Promise.all(
-      [first, second].map((spec) => start({ ...spec, initialCluster, dataDir: `${spec.dataDir}-new` })),
-    );
-    const doctor = async () => (await runCtl([`--endpoints=${first.endpoint}`, 'doctor', '-o', 'raw'])).output;
-    const isReported = async () => (await doctor()).includes('critical data-left-behind');
-    expect(await isReported()).toBe(false);
-    await start(survivor, () => expect.poll(isReported, { timeout: 60_000 }).toBe(true));
-    expect(await isReported()).toBe(true);
-  });
-});
+    it('is reported as data-left-behind when a member returns beside a new cluster', async () => {
+      const [first, second, survivor] = await unpack();
+      const initialCluster = `m1=${first.peerUrl},m2=${second.peerUrl}`;
+      await Promise.all(
+        [first, second].map((spec) => start({ ...spec, initialCluster, dataDir: `${spec.dataDir}-new` })),
+      );
+      const doctor = async () => (await runCtl([`--endpoints=${first.endpoint}`, 'doctor', '-o', 'raw'])).output;
+      const isReported = async () => (await doctor()).includes('critical data-left-behind');
+      expect(await isReported()).toBe(false);
+      await start(survivor, () => expect.poll(isReported, { timeout: 60_000 }).toBe(true));
+      expect(await isReported()).toBe(true);
+    });
+  },
+);
 
 /** Releases the archived lock, and checks that the archived waiter acquires it with a higher fencing token. */
 async function passTheLockOn(endpoint: string): Promise<void> {

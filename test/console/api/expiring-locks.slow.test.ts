@@ -103,7 +103,9 @@ describe.runIf(requirePeer('quorate'))('an expiring lock', () => {
 });
 
 describe.runIf(requirePeer('quorate'))('a client that leaks expiring locks', () => {
-  it('is stopped at the limit and named by doctor, and other clients still get theirs', async () => {
+  it('is stopped at the limit and named by doctor, and other clients still get theirs', {
+    tags: 'expensive',
+  }, async () => {
     const { client, json } = await startTimedMember();
     const [leaky, good] = [await client('leaky'), await client('good')];
     const leak = async (): Promise<never> => {

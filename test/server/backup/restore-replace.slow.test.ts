@@ -133,7 +133,7 @@ describe('quorate restore --replace', () => {
     expect(readdirSync(`${data}.before-restore`)).toEqual(['raft-log', 'revision-times', 'state-db']);
   });
 
-  it('does not lose the old data if it is killed midway and then run again', async () => {
+  it('does not lose the old data if it is killed midway and then run again', { tags: 'expensive' }, async () => {
     const data = oldData('killed');
     const copies: string[] = [];
     // A copy of the volume before a rename is what a kill at that moment leaves. Earlier renames change no old data.
@@ -187,7 +187,7 @@ describe('quorate restore and TLS', () => {
     },
   );
 
-  it('members can join over https after a restore with http peer URLs', async () => {
+  it('members can join over https after a restore with http peer URLs', { tags: 'expensive' }, async () => {
     const ports = [await freePort(), await freePort()];
     const cluster = (scheme: string): string => ports.map((port, n) => `q-${n}=${scheme}://127.0.0.1:${port}`).join();
     const flags = [`--listen-peer-urls=http://127.0.0.1:${ports[0]}`, `--initial-cluster=${cluster('http')}`];

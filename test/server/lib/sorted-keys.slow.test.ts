@@ -18,7 +18,7 @@ function scanAll(keys: SortedKeys<number>, from = '', end?: string, slice = Infi
 }
 
 describe('SortedKeys (an ordered in-memory map)', () => {
-  it(`matches a sorted Map under random sets and deletes (QUORATE_SEED=${SEED})`, () => {
+  it(`matches a sorted Map under random sets and deletes (QUORATE_SEED=${SEED})`, { tags: 'expensive' }, () => {
     const random = seededRandom(SEED);
     const keys = new SortedKeys<number>();
     const model = new Map<string, number>();

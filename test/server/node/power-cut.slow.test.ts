@@ -43,7 +43,9 @@ describe('a power failure', () => {
     expect(await problemsAt(singleMember, points)).toEqual([]);
   });
 
-  it('of one or all of three members loses no acknowledged write, at sampled crash points', async () => {
+  it('of one or all of three members loses no acknowledged write, at sampled crash points', {
+    tags: 'expensive',
+  }, async () => {
     const whole = await powerCutRun(threeMembers);
     expect(whole).toMatchObject({ problems: [], acknowledged: 54, installed: 2 });
     // The same requests give the same history, whatever the cluster size and whether or not snapshots are sent.

@@ -3,7 +3,9 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 
-it("the state machine's estimate of its heap use is between 10% below and 15% above the measured value", async () => {
+it("the state machine's estimate of its heap use is between 10% below and 15% above the measured value", {
+  tags: 'expensive',
+}, async () => {
   const node = ['--expose-gc'];
   const { stdout } = await promisify(execFile)(process.execPath, [...node, 'test/server/state/heap-bytes-child.ts']);
   const { 'keys on their own leases': leased, ...ratios } = JSON.parse(stdout) as Record<string, number>;

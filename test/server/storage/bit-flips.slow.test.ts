@@ -29,6 +29,7 @@ describe('startup with a randomly corrupted file', () => {
 
   test.each(['killed', 'stopped'])(
     'either fails with an error or starts without data loss (the member had been %s)',
+    { tags: 'expensive' },
     async (end) => {
       const whole = await startOn(await copyOf(join(folder, end), folder));
       expect(whole.lastIndex).toBeGreaterThan(360);

@@ -131,7 +131,7 @@ it('members bootstrap with self-signed certificates, and reuse them after a rest
   );
 });
 
-it('members switch from plaintext to TLS one at a time, without a failed write', async () => {
+it('members switch from plaintext to TLS one at a time, without a failed write', { tags: 'expensive' }, async () => {
   await begin();
   const initialMembers = ['a', 'b', 'c'] as const;
   const clientPorts = { a: await freePort(), b: await freePort(), c: await freePort() };

@@ -9,8 +9,8 @@ import { isEdit } from './plan.ts';
 
 /** A seed takes about a second. */
 const SEEDS = isGate ? 6 : 80;
-const FINDINGS_SEEDS = isGate ? 2 : 40;
-const RECOVERY_SEEDS = isGate ? 3 : 40;
+const FINDINGS_SEEDS = 40;
+const RECOVERY_SEEDS = 40;
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
 function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {
@@ -29,15 +29,14 @@ it('the programs of the fixed seeds follow the recipe contract', async () => {
   });
 });
 
-// Each of these seeds needs its own process, whose startup takes too long for the gate.
-it.skipIf(isGate).each([
+it.each([
   [611, 'a teardown ends a job beside the callback that has called close'],
   [671, 'a teardown ends a cron run beside the callback that has called close'],
   [759, 'a cron run finishes after its schedule has stopped in an outage'],
   [1974, 'a call from an outage times out just after the reconnect'],
   [20405, 'a job awaits close in an outage, and the client stays open to record it'],
   [21346, 'a partition worker stops at the end of an outage'],
-])('seed %d passes, in which %s', async (seed) => {
+])('seed %d passes, in which %s', { tags: 'expensive' }, async (seed) => {
   // A work set, groups, schedules, `releaseOnDisconnect` or a callback that quits would change the timing that these seeds were recorded for.
   const plan = withPlainQueues(drawPlan(seed));
   const services = plan.services
@@ -51,14 +50,16 @@ it.skipIf(isGate).each([
   expect(await programs('--plan', JSON.stringify({ ...plan, services, faults }))).toMatchObject({ code: 0 });
 });
 
-it('the members report exactly the failing work of the fixed seeds', async () => {
+it('the members report exactly the failing work of the fixed seeds', { tags: 'expensive' }, async () => {
   expect(await programs('--findings', '--seeds', String(FINDINGS_SEEDS))).toEqual({
     code: 0,
     output: expect.stringContaining(`${FINDINGS_SEEDS} seeds, 0 failed`),
   });
 });
 
-it('the workflows of the fixed seeds never hold their shared expiring lock together', async () => {
+it('the workflows of the fixed seeds never hold their shared expiring lock together', {
+  tags: 'expensive',
+}, async () => {
   expect(await programs('--shared-locks', '--seeds', String(SEEDS))).toEqual({
     code: 0,
     output: expect.stringContaining(`${SEEDS} seeds, 0 failed`),
@@ -66,14 +67,14 @@ it('the workflows of the fixed seeds never hold their shared expiring lock toget
 });
 
 // The seeds 9 to 11 together have a long deploy, a canary with a rule and a limit, and a dependency that is down.
-it('all work of the fixed seeds resumes without an operator', async () => {
+it('all work of the fixed seeds resumes without an operator', { tags: 'expensive' }, async () => {
   expect(await programs('--recovery', '--first', '9', '--seeds', String(RECOVERY_SEEDS))).toEqual({
     code: 0,
     output: expect.stringContaining(`${RECOVERY_SEEDS} seeds, 0 failed`),
   });
 });
 
-it.each(Object.entries(CHOSEN_PLANS))('the findings are true if %s', async (_, plan) => {
+it.each(Object.entries(CHOSEN_PLANS))('the findings are true if %s', { tags: 'expensive' }, async (_, plan) => {
   expect(await programs('--findings', '--plan', JSON.stringify(plan))).toEqual({
     code: 0,
     output: expect.stringContaining('1 seeds, 0 failed'),

@@ -66,7 +66,9 @@ it.each([3, 5])('a simulated cluster of %i members passes all checks with refuse
   expect(violation).toBeUndefined();
 });
 
-it('leases with releaseOnDisconnect pass all checks under half-open connections and late close events', async () => {
+it('leases with releaseOnDisconnect pass all checks under half-open connections and late close events', {
+  tags: 'expensive',
+}, async () => {
   const plan = { ...drawPlan(DISCONNECT_SEEDS_FROM), ...BASE, voters: 3, recipeClients: 6, faultyMs: 20_000 };
   const { violation, counts } = await runPlan(plan);
   expect(violation).toBeUndefined();

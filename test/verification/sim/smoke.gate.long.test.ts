@@ -65,7 +65,7 @@ it('simulated members serve one history after their disks are restored from copi
   expect(results.filter(({ counts }) => counts['restore conflicts'] !== 0).length).toBeGreaterThan(2);
 });
 
-it('simulated expiring locks end on time under faults, and after a restore', async () => {
+it('simulated expiring locks end on time under faults, and after a restore', { tags: 'expensive' }, async () => {
   const results = await passedRuns([
     ...[7, 9].map((offset) => EXPIRING_LOCK_SEEDS.from + offset),
     ...[0, 1, 2, 3].map((offset) => BACKUP_SEEDS.from + offset),
@@ -74,12 +74,14 @@ it('simulated expiring locks end on time under faults, and after a restore', asy
   expect(counted).toEqual(expect.arrayContaining(EXPIRING_LOCK_COUNTERS));
 });
 
-it('a simulated queue keeps the order of its groups and its limit under faults', async () => {
+it('a simulated queue keeps the order of its groups and its limit under faults', { tags: 'expensive' }, async () => {
   const results = await passedRuns([21, 26, 32].map((offset) => QUEUE_GROUP_SEEDS.from + offset));
   expect(results.flatMap(({ counts }) => Object.keys(counts))).toEqual(expect.arrayContaining(QUEUE_GROUP_COUNTERS));
 });
 
-it('simulated SDK recipes resume without an operator after their data fills the storage quota and the heap', async () => {
+it('simulated SDK recipes resume without an operator after their data fills the storage quota and the heap', {
+  tags: 'expensive',
+}, async () => {
   const results = await passedRuns([102, 106, 165, 170, 181, 188].map((offset) => FULL_STORE_SEEDS.from + offset));
   const sumOf = (name: string): number => results.reduce((sum, { counts }) => sum + (counts[name] ?? 0), 0);
   const below = Object.entries(FULL_STORE_FLOORS).filter(([name, floor]) => sumOf(name) < floor);

@@ -222,6 +222,7 @@ describe.skipIf(!requirePeer('quorate'))('writes under broken connections and le
   });
 
   it('are applied twice by a client that retries naively, which proves that the test detects duplicates', {
+    tags: 'expensive',
     timeout: 300_000,
   }, async () => {
     const outcome = await run('naive', controlSize);

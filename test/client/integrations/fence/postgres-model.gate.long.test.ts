@@ -28,7 +28,7 @@ describe.skipIf(!requireDatabase('postgres'))('postgresFenceSql and its model', 
     return pool;
   }
 
-  it('agree on random steps in several sessions', { timeout: TIMEOUT_MS }, async () => {
+  it('agree on random steps in several sessions', { tags: 'expensive', timeout: TIMEOUT_MS }, async () => {
     const pool = await install(postgresFenceSql);
     const first = firstSeed();
     const events = new Set<string>();

@@ -35,7 +35,9 @@ describe('client.locks.request', () => {
     expect(await isFree(await cluster.connect('third'), 'x')).toBe(true);
   });
 
-  it('grants 10,000 concurrent requests in call order, whatever their lease and signal', async () => {
+  it('grants 10,000 concurrent requests in call order, whatever their lease and signal', {
+    tags: 'expensive',
+  }, async () => {
     const { cluster, client } = await startWithClients();
     const lease = await client.lease.grant({ ttl: 30_000 });
     const variants = [{ ttl: 20_000 }, { signal: new AbortController().signal }, {}];

@@ -95,7 +95,9 @@ describe('receiving a snapshot', () => {
     await expectEqualStates();
   });
 
-  it('succeeds for at least one of two overlapping transfers, whenever the second starts', async () => {
+  it('succeeds for at least one of two overlapping transfers, whenever the second starts', {
+    tags: 'expensive',
+  }, async () => {
     const seen = new Set<string>();
     for (let at = 0; ; at += 1) {
       // More data than may be pending in the engine at once.

@@ -23,7 +23,9 @@ const NAMES = Object.keys(SERVERS) as Name[];
 /** A round forces no snapshot if the leader trims its log too late, as after an election. The next round waits longer. */
 const ROUNDS_MAX = 5;
 
-it('members with the built-in and the grpc-js server replicate, send snapshots and serve clients over mutual TLS', async () => {
+it('members with the built-in and the grpc-js server replicate, send snapshots and serve clients over mutual TLS', {
+  tags: 'expensive',
+}, async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('member');
   const tls = { ca: readFileSync(authority.certFile), cert: readFileSync(certFile), key: readFileSync(keyFile) };

@@ -121,7 +121,7 @@ it('a shutdown closes the connections in the queue', async () => {
   expect(started()).toBeLessThan(20);
 });
 
-it('stalled handshakes do not lock out a new client', async () => {
+it('stalled handshakes do not lock out a new client', { tags: 'expensive' }, async () => {
   const { dial, open, started, request } = await openPort();
   while (open() < PENDING_MAX) for (const socket of await dial(128)) socket.write(hello.subarray(0, 1));
   await until(() => started() === PENDING_MAX);

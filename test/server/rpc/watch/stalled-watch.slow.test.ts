@@ -36,7 +36,7 @@ it.concurrent.for([
   { name: 'gateway', open: overGateway, error: 'aborted' },
 ])(
   'a $name watch whose client has stopped reading is reset when another watch needs the memory',
-  { timeout: 60_000 },
+  { tags: 'expensive', timeout: 60_000 },
   async ({ open, error }, { expect, onTestFinished }) => {
     const member = await serveMember({ heap: new HeapAccount(HEAP_BYTES) }, onTestFinished);
     for (let at = 0; at < KEYS; at += 1) await member.kv.put(put(`k${at}`, 'x'.repeat(VALUE_BYTES)));

@@ -158,7 +158,7 @@ describe('lease expiry and checkpoint commands', () => {
 });
 
 describe('the size limit of a lease', () => {
-  it(`rejects a Put or Txn beyond ${LEASE_KEYS_MAX} attached keys`, () => {
+  it(`rejects a Put or Txn beyond ${LEASE_KEYS_MAX} attached keys`, { tags: 'expensive' }, () => {
     const machine = machineWith(1n);
     for (let i = 0; i < LEASE_KEYS_MAX - 1; i += 1) machine.apply(put(`k${i}`, '', { lease: 1n }), TERM);
     expect(codeOfApplied(machine.apply(txn([put('x', '', { lease: 1n }), put('y', '', { lease: 1n })]), TERM))).toBe(

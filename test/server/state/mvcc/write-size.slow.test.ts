@@ -7,7 +7,9 @@ import { del, put, txn } from '../commands.ts';
 const delEverything = del('\0', '\0');
 
 describe('the write limit per request', () => {
-  it(`allows deleting ${REQUEST_WRITES_MAX} keys, and rejects a larger delete without deleting anything`, () => {
+  it(`allows deleting ${REQUEST_WRITES_MAX} keys, and rejects a larger delete without deleting anything`, {
+    tags: 'expensive',
+  }, () => {
     const machine = StateMachine.create({ members: [] });
     for (let i = 0; i <= REQUEST_WRITES_MAX; i += 1) machine.apply(put(`k${i}`, ''));
     const { revision } = machine;

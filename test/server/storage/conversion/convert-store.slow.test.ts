@@ -87,23 +87,27 @@ test('a conversion omits the records of an unfinished snapshot', async () => {
   expect((await contentOf(directory)).state).toEqual(stateOf(pairs));
 });
 
-test.runIf(needsLinux())('a conversion of 600 tables opens only a few of them at a time', async () => {
-  const { generation } = await readOldMetadata(await OldStore.open(directory, 'classic-level'));
-  const original = await oldPairs(directory);
-  const lastSubkey = original.findLast(isState)?.[0].subarray(stateKey(0, Buffer.of()).length) ?? Buffer.of();
-  const added = Array.from({ length: 600 }, (_, place): Pair => {
-    const subkey = Buffer.concat([lastSubkey, Buffer.of(place >> 8, place & 0xff)]);
-    return [stateKey(generation, subkey), frameRecord(subkey, Buffer.of(1))];
-  });
-  await rewrite(() => ({ tables: [original, ...added.map((pair) => [pair])], writes: [] }));
-  const descriptors = (): number => readdirSync('/proc/self/fd').length;
-  const before = descriptors();
-  let most = before;
-  const sampler = setInterval(() => (most = Math.max(most, descriptors())), 1);
-  await convert(directory).finally(() => clearInterval(sampler));
-  expect(most - before).toBeLessThan(50);
-  expect((await contentOf(directory)).state).toEqual(stateOf([...original, ...added]));
-});
+test.runIf(needsLinux())(
+  'a conversion of 600 tables opens only a few of them at a time',
+  { tags: 'expensive' },
+  async () => {
+    const { generation } = await readOldMetadata(await OldStore.open(directory, 'classic-level'));
+    const original = await oldPairs(directory);
+    const lastSubkey = original.findLast(isState)?.[0].subarray(stateKey(0, Buffer.of()).length) ?? Buffer.of();
+    const added = Array.from({ length: 600 }, (_, place): Pair => {
+      const subkey = Buffer.concat([lastSubkey, Buffer.of(place >> 8, place & 0xff)]);
+      return [stateKey(generation, subkey), frameRecord(subkey, Buffer.of(1))];
+    });
+    await rewrite(() => ({ tables: [original, ...added.map((pair) => [pair])], writes: [] }));
+    const descriptors = (): number => readdirSync('/proc/self/fd').length;
+    const before = descriptors();
+    let most = before;
+    const sampler = setInterval(() => (most = Math.max(most, descriptors())), 1);
+    await convert(directory).finally(() => clearInterval(sampler));
+    expect(most - before).toBeLessThan(50);
+    expect((await contentOf(directory)).state).toEqual(stateOf([...original, ...added]));
+  },
+);
 
 describe('a conversion changes nothing', () => {
   test('for the name of another member', async () => {

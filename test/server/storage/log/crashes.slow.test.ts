@@ -114,7 +114,9 @@ describe('the log after a crash', () => {
     },
   );
 
-  it('has every acknowledged batch after a series of crashes, many of them during recovery', async () => {
+  it('has every acknowledged batch after a series of crashes, many of them during recovery', {
+    tags: 'expensive',
+  }, async () => {
     for (let seed = firstSeed(); seed < firstSeed() + runs({ always: 100, nightly: 10_000 }); seed += 1) {
       const [member, random] = [await newMember(seed), seededRandom(seed + 2)];
       for (let crash = 0; crash < 40; crash += 1) {

@@ -23,11 +23,13 @@ describe.each(SEEDS)('300 items on three workers, with seed %i', (seed) => {
 
   it('keep running beside one that blocks', () => checkBrokenItem(shape, 'block'));
   it('leave a worker on which all throw, and return after its repair', () => checkBrokenWorkers(shape, 'throw'));
-  it('work again after an outage of their database', () => checkDatabaseOutage(shape, 'throw', 40_000));
+  it('work again after an outage of their database', { tags: 'expensive' }, () =>
+    checkDatabaseOutage(shape, 'throw', 40_000),
+  );
   it('restart once in a rolling deploy beside one that blocks', () => checkDeploy(shape, 'block', false));
 });
 
-describe('items that have run for long, with a progressTimeout of a minute,', () => {
+describe('items that have run for long, with a progressTimeout of a minute,', { tags: 'expensive' }, () => {
   const shape = { count: 32, ageMs: 11 * MINUTE, progressTimeout: MINUTE };
 
   it('leave a worker on which all block, and return after its repair', () => checkBrokenWorkers(shape, 'block'));
@@ -65,7 +67,7 @@ describe('partitions', () => {
     expect(shares()).toEqual([4, 4, 4]);
   });
 
-  it('return less and less often to a worker on which they stall', async () => {
+  it('return less and less often to a worker on which they stall', { tags: 'expensive' }, async () => {
     const { startsIn } = await startWithStall();
     await startsIn(70 * MINUTE);
     const returns = (await startsIn(60 * MINUTE)).filter(({ worker }) => worker === 'a');
