@@ -93,12 +93,14 @@ function partitionWorker(checks: WorkChecks): Program {
 }
 
 /** Reports a partition that stays without an owner, until the returned function is called. */
-function checkGaps({ clock }: WorkloadDeps, { findings }: Deployment, checks: WorkChecks): () => void {
+function checkGaps({ clock }: WorkloadDeps, { findings, pods }: Deployment, checks: WorkChecks): () => void {
   const ownedAt = Array.from({ length: PARTITIONS }, () => clock.now());
   const check = (): void => {
     const state = checks.stateAt('partitions/p/');
+    // A killed worker gets a share of the free partitions until its lease expires.
+    const hasDeadWorker = checks.stateAt('partitions/p/workers/').size > pods.size;
     for (const [index, at] of ownedAt.entries()) {
-      if (state.has(`partitions/p/owners/${index}`)) ownedAt[index] = clock.now();
+      if (hasDeadWorker || state.has(`partitions/p/owners/${index}`)) ownedAt[index] = clock.now();
       else if (clock.now() - at > GAP_MS_MAX)
         return findings.add('progress-partition-gap', `partition ${index} has had no owner for ${GAP_MS_MAX} ms`);
     }
