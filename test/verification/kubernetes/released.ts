@@ -1,10 +1,14 @@
 /** An upgrade from the chart and image of the previous release, and both ways back to that image. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { until } from '../../harness/cluster.ts';
 import { guideBlock } from './guide.ts';
 import { type Installation, work } from './installation.ts';
 import { PODS, replaceVolume, type Scenario } from './scenario.ts';
 import { RELEASED, VERSION } from './scenario-names.ts';
+
+/** For this long, CoreDNS can return the former address of a restarted pod. */
+const DNS_CACHE_MS = 30_000;
 
 export const released: Scenario = {
   tls: [true],
@@ -41,7 +45,9 @@ async function upgrade(installation: Installation): Promise<void> {
 /** `block` names the guide's command that gives one pod the old image. */
 async function rollBack(installation: Installation, block: string): Promise<void> {
   for (const [ordinal, pod] of [...PODS.entries()].toReversed()) {
-    await installation.shell('kubectl exec quorate-0 -- quoratectl health --cluster');
+    const health = () =>
+      installation.shell('kubectl exec quorate-0 -- quoratectl health --cluster').catch(() => undefined);
+    await until('healthy members', 2 * DNS_CACHE_MS, health);
     await installation.guide(block, { ORDINAL: String(ordinal) });
     await replaceVolume(installation, pod);
     assert.deepEqual(
