@@ -125,7 +125,8 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
     }
   });
 
-  it('passes its failover test', async () => {
+  // The 100 seeds run on a real PostgreSQL, and take more than ten minutes on a busy machine.
+  it('passes its failover test', { timeout: 1_800_000 }, async () => {
     expect((await runFailoverTest()).stdout).toMatch(/^passed, with [1-9]\d* lost locks$/m);
   });
 
