@@ -13,11 +13,11 @@ const SEMI_BYTES_MIN = 2 * MIB;
 const SEMI_BYTES_MAX = 32 * MIB;
 /** The largest default semi-space as a fraction of both generations. It applies if `--max-heap-size` sets a small total. */
 const SEMI_SHARE_OF_TOTAL_MAX = 1 / 35;
-/** What a busy member needs beside a full heap, mostly for the storage engine. The chart's NOTES.txt repeats the figure. */
-export const OFF_HEAP_MIB = 190;
+/** What a busy member needs beside a full heap, with values of up to 10 KB. The chart's NOTES.txt repeats the figure. */
+export const OFF_HEAP_MIB = 250;
 /** The smallest recommended memory limit of a container. */
 const CONTAINER_MIB_MIN = 512;
-/** The share of the container's limit from which the RSS is reported. A full member takes up to 87 % of 512 MiB. */
+/** The share of the container's limit from which the RSS is reported. A member full of small values takes 76 % of 512 MiB. */
 const RSS_SHARE_MAX = 0.9;
 
 export interface HeapSettings {

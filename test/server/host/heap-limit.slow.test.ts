@@ -8,20 +8,20 @@ const MIB = 1024 * 1024;
 describe('containerWarning', () => {
   it.each([
     [128, 256, /limit of 256 MiB .* heap of 128 MiB .* at least 512 MiB$/],
-    [189.5, 379, /at least 512 MiB$/],
-    [1_024, 1_024, /at least 1214 MiB, or lower --max-old-space-size/],
+    [249.5, 499, /at least 512 MiB$/],
+    [1_024, 1_024, /at least 1274 MiB, or lower --max-old-space-size/],
   ])('names a remedy for a heap of %d MiB in a container of %d MiB', (heap, container, expected) => {
     expect(containerWarning(heap * MIB, container * MIB)).toMatch(expected);
   });
 
   it('does not advise --max-old-space-size if a percentage overrides that option', () => {
     const options = '--max-old-space-size=512 --max-old-space-size-percentage=90';
-    expect(containerWarning(921 * MIB, 1_024 * MIB, options)).toMatch(/at least 1111 MiB$/);
+    expect(containerWarning(921 * MIB, 1_024 * MIB, options)).toMatch(/at least 1171 MiB$/);
   });
 
   it.each([
-    [128, 318],
-    [190, 380],
+    [128, 378],
+    [250, 500],
     [4_096, 0],
     [4_096, 2 ** 44],
   ])('accepts a heap of %d MiB with a container limit of %d MiB', (heap, container) => {
