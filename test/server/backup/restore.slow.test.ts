@@ -102,35 +102,33 @@ describe('a cluster restored from a backup', () => {
     await next.close();
   });
 
-  it(
-    'continues counters and sequential keys from their saved values, and expires keys with a TTL',
-    { tags: 'expensive' },
-    async () => {
-      const former = await start('primitives');
-      const client = await connect(former);
-      await client.kv.add('sum', 5);
-      const appended = await client.kv.append('log/', 'first');
-      await client.once('task', () => 'first result');
-      await client.kv.put('brief', 'x', { ttl: 10_000 });
-      const file = join(folder, 'primitives.db');
-      await writeFile(file, await backUp(former));
-      await client.close();
-      await former.stop();
-      const result = await runRestore(file, '--data-dir', join(folder, 'primitives-restored'));
-      expect(result).toMatchObject({ reason: 'stopped', error: '' });
+  it('continues counters and sequential keys from their saved values, and expires keys with a TTL', {
+    tags: 'expensive',
+    timeout: 60_000,
+  }, async () => {
+    const former = await start('primitives');
+    const client = await connect(former);
+    await client.kv.add('sum', 5);
+    const appended = await client.kv.append('log/', 'first');
+    await client.once('task', () => 'first result');
+    await client.kv.put('brief', 'x', { ttl: 10_000 });
+    const file = join(folder, 'primitives.db');
+    await writeFile(file, await backUp(former));
+    await client.close();
+    await former.stop();
+    const result = await runRestore(file, '--data-dir', join(folder, 'primitives-restored'));
+    expect(result).toMatchObject({ reason: 'stopped', error: '' });
 
-      const next = await connect(await start('primitives-restored'));
-      expect((await next.kv.get('brief'))?.lease).toBeDefined();
-      expect((await next.kv.add('sum', 1)).value).toBe(6);
-      const later = await next.kv.append('log/', 'second');
-      const { entries } = await next.kv.list({ prefix: 'log/' });
-      expect(entries.map(({ key }) => key.toString())).toEqual([appended.key, later.key].map(String));
-      expect(await next.once('task', () => 'second result')).toBe('first result');
-      await expect.poll(() => next.kv.get('brief')).toBeNull();
-      await next.close();
-    },
-    60_000,
-  );
+    const next = await connect(await start('primitives-restored'));
+    expect((await next.kv.get('brief'))?.lease).toBeDefined();
+    expect((await next.kv.add('sum', 1)).value).toBe(6);
+    const later = await next.kv.append('log/', 'second');
+    const { entries } = await next.kv.list({ prefix: 'log/' });
+    expect(entries.map(({ key }) => key.toString())).toEqual([appended.key, later.key].map(String));
+    expect(await next.once('task', () => 'second result')).toBe('first result');
+    await expect.poll(() => next.kv.get('brief')).toBeNull();
+    await next.close();
+  });
 
   it('cannot be created in a data directory that already has data', async () => {
     const result = await runRestore(backupFile(), '--data-dir', join(folder, 'former'));

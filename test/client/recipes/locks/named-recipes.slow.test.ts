@@ -185,26 +185,24 @@ describe('a mutex', () => {
     expect(most).toBe(1);
   });
 
-  it(
-    'serves 1,200 waiters of one client, beyond the limits on in-flight requests and locks per lease',
-    { tags: 'expensive' },
-    async () => {
-      const name = fresh();
-      let done = 0;
-      const task = (): Promise<void> =>
-        one.mutex(name).run(
-          async () => {
-            await one.kv.put(name, String(done));
-            done += 1;
-          },
-          { ttl: 120_000 },
-        );
-      // The burst delays lease renewals on a busy machine, hence the long TTL.
-      await Promise.all(Array.from({ length: 1_200 }, task));
-      expect(done).toBe(1_200);
-    },
-    120_000,
-  );
+  it('serves 1,200 waiters of one client, beyond the limits on in-flight requests and locks per lease', {
+    tags: 'expensive',
+    timeout: 120_000,
+  }, async () => {
+    const name = fresh();
+    let done = 0;
+    const task = (): Promise<void> =>
+      one.mutex(name).run(
+        async () => {
+          await one.kv.put(name, String(done));
+          done += 1;
+        },
+        { ttl: 120_000 },
+      );
+    // The burst delays lease renewals on a busy machine, hence the long TTL.
+    await Promise.all(Array.from({ length: 1_200 }, task));
+    expect(done).toBe(1_200);
+  });
 
   it('removes a waiter that times out or is aborted', async () => {
     const name = fresh();

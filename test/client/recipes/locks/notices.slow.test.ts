@@ -10,53 +10,49 @@ const many = <Item>(length: number, create: (index: number) => Item) => Array.fr
 const isIdle = (client: Client) => client.stats().inFlight + client.stats().waiting === 0;
 
 describe('a client with 10,000 requests', () => {
-  it(
-    'learns of a grant within 20 ms beside its waiters, also after a reconnect',
-    { tags: 'expensive' },
-    async () => {
-      const { cluster, client, other } = await startWithClients();
-      for (const name of ['0', '1']) await other.semaphore(name, { permits: 1 }).acquire();
-      const held = [await other.mutex('a').acquire(), await other.mutex('b').acquire()];
-      void many(MANY, (at) =>
-        client
-          .semaphore(String(at % 2), { permits: 1 })
-          .acquire()
-          .catch(() => undefined),
-      );
-      const waits = [client.mutex('a').acquire(), client.mutex('b').acquire()];
-      for (const [at, waiting] of waits.entries()) {
-        await cluster.advance(1_000);
-        await waitFor(cluster, () => isIdle(client));
-        await held[at]?.release();
-        expect(await cluster.advanceUntil(waiting, { timeLimit: 20 })).toMatchObject({ state: 'held' });
-        if (at > 0) break;
-        cluster.dropNextReply(client);
-        await cluster.advanceUntil(client.kv.put('k', 'v'));
-      }
-      expect(client.stats().reconnects).toBe(1);
-    },
-    120_000,
-  );
-
-  it(
-    'learns of the loss of its newest lock within 20 ms, and sends nothing while it holds them',
-    { tags: 'expensive' },
-    async () => {
-      const { cluster, client, other } = await startWithClients();
-      await cluster.advanceUntil(Promise.all(many(MANY, (at) => client.mutex(`held-${at}`).acquire())));
-      const lock = await client.mutex('last').acquire();
+  it('learns of a grant within 20 ms beside its waiters, also after a reconnect', {
+    tags: 'expensive',
+    timeout: 120_000,
+  }, async () => {
+    const { cluster, client, other } = await startWithClients();
+    for (const name of ['0', '1']) await other.semaphore(name, { permits: 1 }).acquire();
+    const held = [await other.mutex('a').acquire(), await other.mutex('b').acquire()];
+    void many(MANY, (at) =>
+      client
+        .semaphore(String(at % 2), { permits: 1 })
+        .acquire()
+        .catch(() => undefined),
+    );
+    const waits = [client.mutex('a').acquire(), client.mutex('b').acquire()];
+    for (const [at, waiting] of waits.entries()) {
       await cluster.advance(1_000);
-      const { sent } = client.stats();
-      await cluster.advance(20_000);
-      expect(client.stats().sent).toBe(sent);
-      await other.admin.rpc.write(CoordinationDefinition, 'force', {
-        name: Buffer.from('app/mutex/last'),
-        token: BigInt(lock.token),
-      });
-      await cluster.advanceUntil(aborted(lock.signal), { timeLimit: 20 });
-    },
-    120_000,
-  );
+      await waitFor(cluster, () => isIdle(client));
+      await held[at]?.release();
+      expect(await cluster.advanceUntil(waiting, { timeLimit: 20 })).toMatchObject({ state: 'held' });
+      if (at > 0) break;
+      cluster.dropNextReply(client);
+      await cluster.advanceUntil(client.kv.put('k', 'v'));
+    }
+    expect(client.stats().reconnects).toBe(1);
+  });
+
+  it('learns of the loss of its newest lock within 20 ms, and sends nothing while it holds them', {
+    tags: 'expensive',
+    timeout: 120_000,
+  }, async () => {
+    const { cluster, client, other } = await startWithClients();
+    await cluster.advanceUntil(Promise.all(many(MANY, (at) => client.mutex(`held-${at}`).acquire())));
+    const lock = await client.mutex('last').acquire();
+    await cluster.advance(1_000);
+    const { sent } = client.stats();
+    await cluster.advance(20_000);
+    expect(client.stats().sent).toBe(sent);
+    await other.admin.rpc.write(CoordinationDefinition, 'force', {
+      name: Buffer.from('app/mutex/last'),
+      token: BigInt(lock.token),
+    });
+    await cluster.advanceUntil(aborted(lock.signal), { timeLimit: 20 });
+  });
 });
 
 describe('a contended acquire', () => {
