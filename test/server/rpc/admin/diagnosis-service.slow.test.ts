@@ -47,7 +47,9 @@ it('the Diagnosis service of a member without a leader reports its failed reques
   const report = await serve({ voters: 3 });
   const client = member.connect();
   const put = PutRequest.fromPartial({ key: Buffer.from('k') });
-  expect(await refusalOf(callOn(client, KVDefinition, KVDefinition.methods.put, put, 300))).toBeDefined();
+  // The put must spend its timeout in the member, so the client connects first.
+  await callOn(client, DiagnosisDefinition, look, {});
+  expect(await refusalOf(callOn(client, KVDefinition, KVDefinition.methods.put, put, 2_000))).toBeDefined();
   await expect.poll(async () => (await report()).slowRequests).toHaveLength(1);
   const { slowRequests, peers, requests } = await report();
   expect(requests).toContainEqual(expect.objectContaining({ name: '/etcdserverpb.KV/Put', ended: 1n, failed: 1n }));
