@@ -13,7 +13,7 @@ const SEMI_BYTES_MIN = 2 * MIB;
 const SEMI_BYTES_MAX = 32 * MIB;
 /** The largest default semi-space as a fraction of both generations. It applies if `--max-heap-size` sets a small total. */
 const SEMI_SHARE_OF_TOTAL_MAX = 1 / 35;
-/** What a busy member needs beside a full heap, with values of up to 10 KB. The chart's NOTES.txt repeats the figure. */
+/** A member's peak RSS above its heap limit, for values of up to 10 KB. Keep the Helm chart's NOTES.txt in sync. */
 export const OFF_HEAP_MIB = 250;
 /** The smallest recommended memory limit of a container. */
 const CONTAINER_MIB_MIN = 512;
