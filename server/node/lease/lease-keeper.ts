@@ -299,7 +299,8 @@ export class LeaseKeeper {
   #waitForClient(timed: TimedLease, now: number): boolean {
     const lease = this.#deps.leases.get(timed.id);
     if (lease?.outageGraceMs === undefined) return false;
-    const wanted = this.#deps.outages.waitUntil(lease.ttlMs, this.#lastRenewal(lease, timed), now);
+    const leases = { all: this.#deps.leases.withOutageGrace, waiting: this.#waiting.size };
+    const wanted = this.#deps.outages.waitUntil(lease.ttlMs, this.#lastRenewal(lease, timed), leases, now);
     const until = Math.min(wanted, timed.deadline + lease.outageGraceMs);
     if (until <= now || this.#disconnects.due.has(lease.id)) {
       this.#waiting.delete(lease.id);

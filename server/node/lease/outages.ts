@@ -11,6 +11,9 @@ export const REPORT_MS = 250;
 const CURRENT_MS = 4 * REPORT_MS;
 /** Clients are still returning while their late renewals are less than this far apart. */
 const RETURN_GAP_MS_MAX = 5_000;
+/** A fleet's time to reconnect, per lease with a grace. On two cores, 1,000 clients need 10 s until the first renewal. */
+const RECONNECT_MS_PER_LEASE = 30;
+const RECONNECT_MS_MAX = 30_000;
 const SILENCES_MAX = 64;
 /** The cluster is congested if the late clients number at least this many, and this share of the leases with a grace. */
 const LATE_CLIENTS_MIN = 8;
@@ -25,6 +28,12 @@ interface Report {
   readonly connectedAt: number;
   /** That connection has sent data after this time. Undefined if the reports do not show when. */
   readonly respondedAfter: number | undefined;
+}
+
+/** The number of leases with an outage grace, and of those among them that wait past their deadline. */
+interface LeaseCounts {
+  readonly all: number;
+  readonly waiting: number;
 }
 
 export class Outages {
@@ -86,7 +95,7 @@ export class Outages {
    * the cluster is not serving them in time, as while a fleet reconnects. That counts as an outage.
    */
   arrivedLate(client: string, leases: number, now: number): void {
-    const needed = Math.max(LATE_CLIENTS_MIN, Math.ceil(leases * LATE_SHARE_MIN));
+    const needed = congestionThreshold(leases);
     this.#lateClients.delete(client);
     this.#lateClients.set(client, now);
     for (const [other, at] of this.#lateClients) {
@@ -97,9 +106,13 @@ export class Outages {
   }
 
   /** Returns the earliest expiry of a lease that was last renewed at `renewedAt`. Call it again at that time. */
-  waitUntil(ttlMs: number, renewedAt: number, now: number): number {
-    if (!this.#wasInterrupted(ttlMs, renewedAt, now)) return now;
-    return Math.max(this.#returnedAt(ttlMs, now) + ttlMs, this.#lateRenewalAt + Math.min(ttlMs, RETURN_GAP_MS_MAX));
+  waitUntil(ttlMs: number, renewedAt: number, leases: LeaseCounts, now: number): number {
+    // A proxy closes its connections one by one, so some leases are still renewed after the first client has reconnected.
+    const areManyWaiting = leases.waiting >= congestionThreshold(leases.all);
+    if (!areManyWaiting && !this.#wasInterrupted(ttlMs, renewedAt, now)) return now;
+    const reconnectMs = Math.max(ttlMs, Math.min(leases.all * RECONNECT_MS_PER_LEASE, RECONNECT_MS_MAX));
+    const reconnectedAt = Math.max(renewedAt, this.#returnedAt(ttlMs, now)) + reconnectMs;
+    return Math.max(reconnectedAt, this.#lateRenewalAt + Math.min(ttlMs, RETURN_GAP_MS_MAX));
   }
 
   /** Whether all clients were silent after `since`, or all have lost their connections, as in the restart of a proxy. */
@@ -114,4 +127,8 @@ export class Outages {
     if (now - this.#activeAt > toleratedMs) return now - REPORT_MS;
     return Math.max(this.#congestedAt, this.#silences.findLast(({ ms }) => ms > toleratedMs)?.endedAt ?? -Infinity);
   }
+}
+
+function congestionThreshold(leases: number): number {
+  return Math.max(LATE_CLIENTS_MIN, Math.ceil(leases * LATE_SHARE_MIN));
 }

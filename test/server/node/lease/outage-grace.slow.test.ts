@@ -205,6 +205,56 @@ describe('a lease with an outage grace waits', () => {
   });
 });
 
+describe('a lease in a fleet with an outage grace', () => {
+  /** Grants the leases 2 to `leases`, while one client is connected. */
+  async function startFleet(leases: number) {
+    const fixture = await start();
+    const { cluster, member, connect } = fixture;
+    const client = connect();
+    const grant = (id: number) => member().leases.grant({ id: BigInt(id), ttl: 10n, outageGraceMs: 120_000 });
+    await cluster.run(Promise.all(Array.from({ length: leases - 1 }, (_, at) => grant(at + 2))));
+    return { ...fixture, client };
+  }
+
+  it.each([
+    [500, 15_000],
+    [1_500, 30_000],
+  ])('waits for a slow return after a proxy restart: %i leases for %i ms', async (leases, ms) => {
+    const { client, connect, advance, grant, expectExpiryIn } = await startFleet(leases);
+    await grant();
+    await advance(1_000);
+    client.close();
+    connect();
+    await expectExpiryIn(ms - 1_000);
+  });
+
+  it('waits as long after the end of a silence', async () => {
+    const { client, connect, advance, grant, expectExpiryIn } = await startFleet(500);
+    await grant();
+    client.close();
+    await advance(60_000);
+    connect();
+    await expectExpiryIn(15_000);
+  });
+
+  it('waits with the other leases, although its last renewal followed the first reconnect', async () => {
+    const { client, connect, advance, grant, expectExpiryIn } = await startFleet(500);
+    await advance(1_000);
+    connect();
+    await advance(1_000);
+    await grant();
+    client.close();
+    await expectExpiryIn(15_000);
+  });
+
+  it('expires after its TTL if an older connection has lasted', async () => {
+    const { advance, grant, expectExpiryIn } = await startFleet(500);
+    await advance(1_000);
+    await grant();
+    await expectExpiryIn(10_000);
+  });
+});
+
 it('a lease with an outage grace expires after its TTL while an unrelated HTTP request waits', async () => {
   const { member, grant, expectExpiryIn } = await start();
   member().node.clients.openCall();

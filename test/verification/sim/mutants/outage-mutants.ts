@@ -2,6 +2,7 @@
 import { outageWith } from './focus.ts';
 import type { FocusedMutant } from './mutant.ts';
 
+const LEADER_TEST = 'test/server/node/lease/outage-grace.slow.test.ts';
 const STEAL = { outage: 'members down', hasSteal: true, returnsEarly: true, ttl: 4_000, outageGrace: 120_000 } as const;
 
 export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
@@ -81,6 +82,20 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
     replacements: [
       { file: 'node/lease/lease-keeper.ts', find: 'Math.min(wanted, ', replace: 'Math.min(now, wanted, ' },
     ],
+  },
+  {
+    name: 'outage: a large fleet gets only a TTL to reconnect',
+    focus: outageWith({ outage: 'clients cut off' }),
+    test: { file: LEADER_TEST, title: 'waits for a slow return after a proxy restart' },
+    hazard: 'After the restart of a proxy, live holders lose their locks while their handshakes wait.',
+    replacements: [{ file: 'node/lease/outages.ts', find: 'leases.all * RECONNECT_MS_PER_LEASE', replace: '0' }],
+  },
+  {
+    name: 'outage: the first reconnect ends the restart of a proxy',
+    focus: outageWith({ outage: 'clients cut off' }),
+    test: { file: LEADER_TEST, title: 'waits with the other leases' },
+    hazard: 'Live holders lose their locks if the proxy closes their connections last.',
+    replacements: [{ file: 'node/lease/outages.ts', find: '!areManyWaiting && ', replace: '' }],
   },
   {
     name: 'outage: witness may respond before a series of disconnects ends',
