@@ -45,9 +45,9 @@ async function upgrade(installation: Installation): Promise<void> {
 /** `block` names the guide's command that gives one pod the old image. */
 async function rollBack(installation: Installation, block: string): Promise<void> {
   for (const [ordinal, pod] of [...PODS.entries()].toReversed()) {
-    const health = () =>
-      installation.shell('kubectl exec quorate-0 -- quoratectl health --cluster').catch(() => undefined);
-    await until('healthy members', 2 * DNS_CACHE_MS, health);
+    const health = () => installation.shell('kubectl exec quorate-0 -- quoratectl health --cluster');
+    // After a timeout, one more attempt fails with the command's output.
+    await until('healthy members', 2 * DNS_CACHE_MS, () => health().catch(() => undefined)).catch(health);
     await installation.guide(block, { ORDINAL: String(ordinal) });
     await replaceVolume(installation, pod);
     assert.deepEqual(
