@@ -15,8 +15,10 @@ import { availableParallelism } from 'node:os';
 import { normalizePath } from 'vite';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { isGate, isNightly } from './test/harness/seed.ts';
+import { isNightly } from './test/harness/seed.ts';
 
+/** Set by `npm run test:gate:slow`. */
+const isGate = process.env['QUORATE_GATE'] === '1';
 const longTests = 'test/**/*.long.test.ts';
 const slowTests = 'test/**/*.slow.test.ts';
 const gateTests = 'test/**/*.gate.long.test.ts';

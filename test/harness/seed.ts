@@ -5,9 +5,6 @@
  */
 export const isNightly = (process.env['QUORATE_NIGHTLY'] ?? process.env['QUORATE_EXPLORE']) === '1';
 
-/** QUORATE_GATE=1, which `npm run test:gate:slow` sets, selects fewer files, seeds and samples. */
-export const isGate = process.env['QUORATE_GATE'] === '1';
-
 export function firstSeed(): number {
   const repeated = process.env['QUORATE_SEED'];
   if (repeated !== undefined) return Number(repeated);

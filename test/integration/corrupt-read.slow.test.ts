@@ -36,7 +36,9 @@ async function corrupt(value: Buffer): Promise<void> {
   expect(count).toBeGreaterThan(0);
 }
 
-it('a member stops as soon as a read finds corrupt data, without waiting for the background integrity check', async () => {
+it('a member stops as soon as a read finds corrupt data, without waiting for the background integrity check', {
+  tags: 'expensive',
+}, async () => {
   const config = createConfig({
     'data-dir': folder,
     ...ANY_PORTS,

@@ -44,7 +44,7 @@ describe.concurrent('disaster recovery', () => {
     expect([next.revision > lost.revision, next.token > lost.token]).toEqual([true, true]);
   });
 
-  it('a corrupt member replaces itself', async (context) => {
+  it('a corrupt member replaces itself', { tags: 'expensive' }, async (context) => {
     const { expect } = context;
     const site = await machines(context);
     const start = (name: 'a' | 'b' | 'c') => site.start(name, {}, POD);
@@ -61,7 +61,7 @@ describe.concurrent('disaster recovery', () => {
     expect(await read(c)).toBe('kept');
   });
 
-  it('a StatefulSet that shrinks to one pod keeps its data and its quorum', async (context) => {
+  it('a StatefulSet that shrinks to one pod keeps its data and its quorum', { tags: 'expensive' }, async (context) => {
     const { expect } = context;
     const site = await machines(context);
     let replicas = 3;
@@ -81,7 +81,9 @@ describe.concurrent('disaster recovery', () => {
     expect(await read(a)).toBe('kept');
   });
 
-  it('a cluster that has lost all disks bootstraps again with higher revisions and tokens', async (context) => {
+  it('a cluster that has lost all disks bootstraps again with higher revisions and tokens', {
+    tags: 'expensive',
+  }, async (context) => {
     const { expect } = context;
     const site = await machines(context);
     const run = async () => {
@@ -96,7 +98,7 @@ describe.concurrent('disaster recovery', () => {
     expect([next.revision > lost.revision, next.token > lost.token]).toEqual([true, true]);
   });
 
-  it('a second cluster stops when a member of the first one connects', async (context) => {
+  it('a second cluster stops when a member of the first one connects', { tags: 'expensive' }, async (context) => {
     const site = await machines(context);
     await site.add('b', await site.start('a', ALONE));
     await site.stop('a', 'b');
@@ -106,7 +108,7 @@ describe.concurrent('disaster recovery', () => {
     context.expect(await second.done).toBe('clusterConflict');
   });
 
-  it('doctor tells a member that waits to join from one that is down', async (context) => {
+  it('doctor tells a member that waits to join from one that is down', { tags: 'expensive' }, async (context) => {
     const { expect } = context;
     const site = await machines(context);
     const [a, , c] = await Promise.all([site.start('a'), site.start('b'), site.start('c')]);
@@ -122,7 +124,9 @@ describe.concurrent('disaster recovery', () => {
     await expect.poll(doctor).toContain('warning: c is unreachable');
   });
 
-  it('doctor advises to start the members that are down, and to mount the data of those that wait', async (context) => {
+  it('doctor advises to start the members that are down, and to mount the data of those that wait', {
+    tags: 'expensive',
+  }, async (context) => {
     const { expect } = context;
     const site = await machines(context);
     const [a, , c] = await Promise.all([site.start('a'), site.start('b'), site.start('c')]);
@@ -135,7 +139,9 @@ describe.concurrent('disaster recovery', () => {
       .toMatch(/; c \(running without its data\)[^]*do: start b\. Mount the volume of c, and restart it\. If/);
   });
 
-  it('doctor does not take a member that loads its data for one without data', async (context) => {
+  it('doctor does not take a member that loads its data for one without data', {
+    tags: 'expensive',
+  }, async (context) => {
     const { expect } = context;
     const site = await machines(context);
     const [a, , c] = await Promise.all([site.start('a'), site.start('b'), site.start('c')]);

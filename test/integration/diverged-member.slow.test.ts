@@ -91,7 +91,9 @@ it("a member whose data differs from the majority's stops, and gets the leader's
   for (const [at, server] of servers.entries()) if (at !== place) expect(await valueAt(server)).toBe('right');
 });
 
-it('if the members of a two-member cluster diverge, both stop until one is started with --force-new-cluster', async () => {
+it('if the members of a two-member cluster diverge, both stop until one is started with --force-new-cluster', {
+  tags: 'expensive',
+}, async () => {
   const members = await membersOf(['a', 'b']);
   const servers = await Promise.all(members.map((options) => start(options)));
   await misapply(servers);
@@ -107,4 +109,4 @@ it('if the members of a two-member cluster diverge, both stop until one is start
   await alone.stop();
   // The forced state stays accepted on later starts without the flag.
   expect(['right', 'wrong']).toContain(await valueAt(await start(members[0] ?? {})));
-}, 30_000);
+});

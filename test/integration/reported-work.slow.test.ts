@@ -10,6 +10,7 @@ const PATIENCE = { timeout: 60_000, interval: 250 };
 
 it.runIf(requirePeer('quorate'))(
   'three failed terms in clients of different members reach doctor and the metrics, also after the leader has stopped',
+  { tags: 'expensive' },
   async () => {
     const address = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
     const places = await Promise.all(

@@ -155,7 +155,9 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     await runUnderKills((number) => start(context, `nest-${number}`, [join(project, 'nestjs-app.cjs')]));
   });
 
-  it.concurrent('repeats no cron tick and never has two leaders while Fastify instances are killed', async (context) => {
+  it.concurrent('repeats no cron tick and never has two leaders while Fastify instances are killed', {
+    tags: 'expensive',
+  }, async (context) => {
     const receipts = new Set<string>();
     const charge = async (program: RunningProcess): Promise<void> => {
       const [, url] = await untilPrinted(program, /has started on (\S+)\n/);
@@ -200,7 +202,9 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     expect(await program.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('keeps one client and one schedule when the Next.js modules of the guide are evaluated twice', async () => {
+  it('keeps one client and one schedule when the Next.js modules of the guide are evaluated twice', {
+    tags: 'expensive',
+  }, async () => {
     for (const file of ['quorate.js', 'jobs.js']) await write(file, nextjsFiles().get(`lib/${file}`));
     const program = `
       process.env.NODE_ENV = 'development';

@@ -157,7 +157,9 @@ describe('during a NOSPACE alarm', () => {
 });
 
 describe("while the member's heap is full", () => {
-  it('a change feed consumer waits until the member has enough memory to grant its lock', async () => {
+  it('a change feed consumer waits until the member has enough memory to grant its lock', {
+    tags: 'expensive',
+  }, async () => {
     const cluster = new SdkCluster(1);
     cluster.nodes.heapOf = () => new HeapAccount(1_000_000);
     await cluster.startAll();

@@ -106,7 +106,9 @@ describe('a client with a password file', () => {
     expect(warnings.join()).toContain(passwordFile);
   });
 
-  it('fails its waiting work once the same password has been rejected for five minutes', async () => {
+  it('fails its waiting work once the same password has been rejected for five minutes', {
+    tags: 'expensive',
+  }, async () => {
     const { cluster, app, setPassword } = await start();
     await setPassword('second');
     const startedAt = cluster.now;

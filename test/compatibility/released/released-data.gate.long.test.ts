@@ -20,7 +20,7 @@ import {
 } from '../../harness/etcd.ts';
 import { freePort } from '../../harness/ports.ts';
 import type { RunningProcess } from '../../harness/process.ts';
-import { isGate } from '../../harness/seed.ts';
+import { expensiveIf } from '../../harness/tags.ts';
 import { checkSample, recordedStore, releasedFile, RELEASES, unpackMembers } from './released-data.ts';
 import { StoreView } from './store-view.ts';
 
@@ -97,7 +97,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
   { timeout: timeoutMs },
   (release) => {
     // The gate runs every case only for the last release, so that its running time grows little with each release.
-    const isAbridged = isGate && release !== RELEASES.at(-1);
+    const isOlder = release !== RELEASES.at(-1);
     // A release that changed no format has only one sample of a single member.
     const backedUp = existsSync(releasedFile(release, 'one-classic.tgz')) ? 'one-classic' : 'one-rocksdb';
 
@@ -134,15 +134,17 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       { archive: 'three-classic', members: 3 },
     ];
 
-    it.for(isAbridged ? archives.slice(0, 1) : archives)(
-      'the data directory $archive opens with all data, and the state of its recipes is readable',
-      async ({ archive, members }) => {
-        const specs = await unpackMembers(archive, members, root, release);
-        await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
-        for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
-        await checkSample(release, endpointsOf(specs), 'read');
-      },
-    );
+    for (const [at, { archive, members }] of archives.entries())
+      it(
+        `the data directory ${archive} opens with all data, and the state of its recipes is readable`,
+        expensiveIf(isOlder && at > 0),
+        async () => {
+          const specs = await unpackMembers(archive, members, root, release);
+          await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
+          for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
+          await checkSample(release, endpointsOf(specs), 'read');
+        },
+      );
 
     it.for(ifRecorded('forced'))('the %s cluster opens with all data, and continues its tokens', async (archive) => {
       const [spec] = (await unpackMembers(archive, 1, root, release)) as [MemberSpec];
@@ -173,9 +175,8 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       },
     );
 
-    if (isAbridged) return;
     const backups = ['backup.db.gz', 'memory-backup.db.gz'].filter((name) => existsSync(releasedFile(release, name)));
-    it.for(backups)('%s restores with all keys and users', async (backup) => {
+    it.for(backups)('%s restores with all keys and users', expensiveIf(isOlder), async (backup) => {
       const specs = await planMembers(1, root);
       for (const spec of specs) {
         const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];

@@ -123,6 +123,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
 
   it.each(['loop', 'worker'] as const)(
     'shows what one client holds, awaits, renews and watches (leaseRenewer: %s)',
+    { tags: 'expensive' },
     async (leaseRenewer) => {
       const { server, call } = await start();
       // A worker thread cannot load the sources.
@@ -278,7 +279,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     await client.close();
   });
 
-  it('responds 422 if a view would read more than 64 MiB', async () => {
+  it('responds 422 if a view would read more than 64 MiB', { tags: 'expensive' }, async () => {
     const { server, call } = await start();
     const client = await connect(server);
     const record = JSON.stringify({ address: 'a', state: 'ready', metadata: { text: 'x'.repeat(1_000_000) } });

@@ -92,7 +92,9 @@ describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
     expect([await find('running'), await find('a'), await find('')]).toEqual([0, 3, 2]);
   });
 
-  it('continue after the blocking job is retried or discarded, and can be emptied one by one', async () => {
+  it('continue after the blocking job is retried or discarded, and can be emptied one by one', {
+    tags: 'expensive',
+  }, async () => {
     const { ctl, json, call, queue, started, clock, findings } = await stage();
     const before = await queue.stats();
     const cancel = async (group: string) => (await ctl('queues', 'cancel-group', name, group)).code;
@@ -135,7 +137,7 @@ describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
     expect(text).toContain(`Deleted ${deleted} job`);
   });
 
-  it('can be emptied only with write permission', async () => {
+  it('can be emptied only with write permission', { tags: 'expensive' }, async () => {
     const member = await stage();
     await member.enableAuth({ reader: ['read', 'shop/'], writer: ['readwrite', 'shop/'] });
     for (const [user, status] of Object.entries({ reader: 403, writer: 200 })) {

@@ -21,7 +21,9 @@ async function start() {
 }
 
 describe.runIf(requirePeer('quorate'))('the schedules of a queue', () => {
-  it('are reported with the reason for their delay, unless they only wait for their own job', async () => {
+  it('are reported with the reason for their delay, unless they only wait for their own job', {
+    tags: 'expensive',
+  }, async () => {
     const { app, queue, clock, json, screen, overdue, metrics } = await start();
     await queue.add('fail', { group: 'blocked' });
     await queue.add('hang', { group: 'full' });
@@ -66,7 +68,9 @@ describe.runIf(requirePeer('quorate'))('the schedules of a queue', () => {
     expect((await overdue())?.what).toContain('"slow": the queue has no consumer');
   });
 
-  it('are listed page by page, and can be triggered and removed by a user who may write', async () => {
+  it('are listed page by page, and can be triggered and removed by a user who may write', {
+    tags: 'expensive',
+  }, async () => {
     const { queue, json, screen, toolsOf, enableAuth } = await start();
     for (let index = 10; index < 62; index += 1) await queue.schedule(`s${index}`, every, 'job');
     expect(await json('queues', 'list')).toMatchObject([{ name, schedules: 52 }]);

@@ -40,7 +40,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     expect(errors).toEqual([]);
   });
 
-  it('shows the owner of an expiring lock as text, and releases the lock by force', async () => {
+  it('shows the owner of an expiring lock as text, and releases the lock by force', { tags: 'expensive' }, async () => {
     const [endpoint = ''] = cluster().endpoints;
     const client = await connect(endpoint);
     onTestFinished(() => client.close());
@@ -62,7 +62,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await expect.poll(() => lock.state).toBe('lost');
   });
 
-  it('pages, searches and filters the items of a work set', async () => {
+  it('pages, searches and filters the items of a work set', { tags: 'expensive' }, async () => {
     const [endpoint = ''] = cluster().endpoints;
     const client = await connect(endpoint, { name: 'hub-1', namespace: 'shop/', logger: silentLogger });
     onTestFinished(() => client.close());

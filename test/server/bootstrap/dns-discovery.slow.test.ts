@@ -72,7 +72,9 @@ async function stop(place: number): Promise<void> {
 const untilLogged = (text: string): Promise<void> =>
   expect.poll(() => lines.some((line) => line.includes(text))).toBe(true);
 
-it('DNS discovery waits for late SRV records, and is skipped once the member has data', async () => {
+it('DNS discovery waits for late SRV records, and is skipped once the member has data', {
+  tags: 'expensive',
+}, async () => {
   dns.records.set(NAME, [record(1)]);
   const first = start(0);
   await untilLogged(`${NAME} does not name this member, at http://127.0.0.1:${ports[0]}`);
@@ -92,7 +94,7 @@ it('DNS discovery waits for late SRV records, and is skipped once the member has
   await stop(0);
   dns.records.clear();
   expect(await namesAt(await start(0))).toEqual(['m0', 'm1', 'm2']);
-}, 30_000);
+});
 
 it('DNS discovery joins an existing cluster whose SRV records omit the new member', async () => {
   dns.records.set('_etcd-server-blue._tcp.example.test', [record(0)]);

@@ -17,7 +17,7 @@ function rewind(dataDir: string): void {
   writeFileSync(file, JSON.stringify({ ...identity, phase: 'founding' }));
 }
 
-it('a new cluster has all features although an initial member has never connected', async () => {
+it('a new cluster has all features although an initial member has never connected', { tags: 'expensive' }, async () => {
   const root = mkdtempSync(join(tmpdir(), 'quorate-late-member-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const urls = [await freePort(), await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`);
@@ -43,4 +43,4 @@ it('a new cluster has all features although an initial member has never connecte
   await client.lease.grant({ ttl: 10_000, outageGrace: 60_000 });
   expect(warnings.join()).not.toContain('outageGrace');
   await expect(client.kv.add('starts', 1)).resolves.toBeDefined();
-}, 60_000);
+});

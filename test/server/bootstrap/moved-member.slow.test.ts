@@ -78,7 +78,7 @@ it('a single member keeps its data when its peer URLs, --initial-cluster-token a
   expect(lines.filter((line) => line === IGNORED)).toHaveLength(1);
 });
 
-it('the members of a cluster keep their data when all peer URLs change at once', async () => {
+it('the members of a cluster keep their data when all peer URLs change at once', { tags: 'expensive' }, async () => {
   const names = ['a', 'b'];
   const startAll = async (ports: readonly number[]): Promise<RunningServer | undefined> => {
     const urls = ports.map((port) => `http://127.0.0.1:${port}`);
@@ -94,7 +94,9 @@ it('the members of a cluster keep their data when all peer URLs change at once',
   expect(after && (await valueAt(after))).toBe('v');
 });
 
-it('members change their peer URLs one by one, each started with the final --initial-cluster', async () => {
+it('members change their peer URLs one by one, each started with the final --initial-cluster', {
+  tags: 'expensive',
+}, async () => {
   const names = ['a', 'b', 'c'];
   const urls = async () => Promise.all(names.map(async () => `http://127.0.0.1:${await freePort()}`));
   const [before, after] = [await urls(), await urls()];

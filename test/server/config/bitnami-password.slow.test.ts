@@ -67,7 +67,9 @@ it.each([
   },
 );
 
-it('an existing cluster without authentication serves no client while ETCD_ROOT_PASSWORD is set', async () => {
+it('an existing cluster without authentication serves no client while ETCD_ROOT_PASSWORD is set', {
+  tags: 'expensive',
+}, async () => {
   const dataDir = join(folder, 'data');
   await start({}, dataDir);
   await post('kv/put', { key: 'aw==' });
@@ -79,4 +81,4 @@ it('an existing cluster without authentication serves no client while ETCD_ROOT_
     expect(await start(environment, dataDir)).toContain('Only a new cluster needs');
     expect(await post('kv/range', { key: 'aw==' })).toContain('"kvs"');
   }
-}, 60_000);
+});

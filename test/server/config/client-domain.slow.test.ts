@@ -54,7 +54,9 @@ it('--advertise-client-domain appends a domain to the advertised host, unless --
   expect(warnings).toContainEqual(expect.stringContaining('--advertise-client-domain is ignored'));
 }, 60_000);
 
-it('a member appends --advertise-client-domain to its advertised host only once its certificate covers that name', async () => {
+it('a member appends --advertise-client-domain to its advertised host only once its certificate covers that name', {
+  tags: 'expensive',
+}, async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('short', { san: 'DNS:q,DNS:*.localhost' });
   const port = await start('secure', 'https', { ...DOMAIN, 'cert-file': certFile, 'key-file': keyFile });
@@ -65,4 +67,4 @@ it('a member appends --advertise-client-domain to its advertised host only once 
   copyFileSync(renewed.certFile, certFile);
   copyFileSync(renewed.keyFile, keyFile);
   await expectPublished(`https://q-0.localhost.shop.svc.cluster.local:${port}`);
-}, 60_000);
+});

@@ -59,7 +59,7 @@ async function statusOf(place: number, path: string): Promise<number> {
   );
 }
 
-it('/livez passes with or without a quorum, and /readyz passes only with a quorum', async () => {
+it('/livez passes with or without a quorum, and /readyz passes only with a quorum', { tags: 'expensive' }, async () => {
   const first = start(0);
   await expect.poll(() => statusOf(0, '/livez')).toBe(200);
   expect(await Promise.race([first, Promise.resolve('waits')])).toBe('waits');

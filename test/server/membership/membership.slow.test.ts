@@ -135,7 +135,9 @@ describe('three members', () => {
     expect(await namesAt(first)).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it('are replaced one by one while a client keeps writing and discovers the new endpoints', async () => {
+  it('are replaced one by one while a client keeps writing and discovers the new endpoints', {
+    tags: 'expensive',
+  }, async () => {
     const [places, servers] = await startCluster(3);
     const endpoints = servers.flatMap(({ clientUrls }) => clientUrls);
     const client = await connect(endpoints, { timeout: 60_000 });

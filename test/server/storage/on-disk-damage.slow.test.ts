@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, type MockInstance, onTestFinished, vi } from 'vitest';
 import { everyKey } from '../../../server/storage/codec/keys.ts';
-import { isGate } from '../../harness/seed.ts';
+import { expensiveIf } from '../../harness/tags.ts';
 import {
   contentsOf,
   fileIn,
@@ -40,7 +40,8 @@ const rotations = Object.entries<Damage>({
 });
 
 /** Each case opens RocksDB several times, so the gate runs only every `step`-th of similar cases. */
-const sample = <T>(cases: readonly T[], step: number): T[] => cases.filter((_, at) => !isGate || at % step === 0);
+const sampled = <T>(step: number, cases: readonly T[]) =>
+  cases.map((one, at) => [one, expensiveIf(at % step > 0)] as const);
 
 /** Opens a store with a table, a full segment, and state that is not flushed. */
 async function open() {
@@ -63,15 +64,13 @@ describe('an open store whose folder is lost', () => {
   const losses = Object.entries({ deleted: remove, moved: move, 'replaced by a copy': replaceByCopy });
   const cases = ['.', 'state-db', 'raft-log'].flatMap((folder) => losses.map(([how, lose]) => ({ folder, how, lose })));
 
-  it.each(sample(cases, 4))(
-    'fails the next check and the next write after $folder was $how',
-    async ({ folder, lose }) => {
+  for (const [{ folder, how, lose }, options] of sampled(4, cases))
+    it(`fails the next check and the next write after ${folder} was ${how}`, options, async () => {
       const { store, directory, write } = await open();
       lose(join(directory, folder));
       await expect(store.findDamage()).rejects.toMatchObject(LOST);
       await expect(write()).rejects.toMatchObject(LOST);
-    },
-  );
+    });
 
   it.each(['.', 'raft-log'])('changes no file of another store that has taken the path %s', async (folder) => {
     const { store, directory, write, trim } = await open();
@@ -142,32 +141,30 @@ describe('an open store whose folder is lost', () => {
 });
 
 describe('an open store whose state files are damaged', () => {
-  it.each(
-    sample<[string, RegExp, Damage]>(
-      [
-        ['a deleted table', TABLE, remove],
-        ['a truncated table', TABLE, (path) => truncateSync(path, 10)],
-        ['a deleted manifest', /MANIFEST/, remove],
-        ['an emptied manifest', /MANIFEST/, empty],
-        ['a manifest that was replaced by a copy', /MANIFEST/, replaceByCopy],
-        ['a deleted CURRENT', /CURRENT$/, remove],
-        ['an emptied OPTIONS', /OPTIONS/, empty],
-      ],
-      2,
-    ),
-  )('finds %s before and after a write, keeps running, and trims no entry', async (_, pattern, damage) => {
-    const { store, directory, each, write, trim, scrub, failures } = await open();
-    expect(await store.findDamage()).toBeUndefined();
-    const [oldest] = segmentsIn(directory);
-    each(pattern, damage);
-    expect(await store.findDamage()).toContain(directory);
-    await write();
-    await trim();
-    await scrub();
-    expect(await store.findDamage()).toContain(directory);
-    await store.close();
-    expect([segmentsIn(directory)[0], failures]).toEqual([oldest, []]);
-  });
+  const damages: [string, RegExp, Damage][] = [
+    ['a deleted table', TABLE, remove],
+    ['a truncated table', TABLE, (path) => truncateSync(path, 10)],
+    ['a deleted manifest', /MANIFEST/, remove],
+    ['an emptied manifest', /MANIFEST/, empty],
+    ['a manifest that was replaced by a copy', /MANIFEST/, replaceByCopy],
+    ['a deleted CURRENT', /CURRENT$/, remove],
+    ['an emptied OPTIONS', /OPTIONS/, empty],
+  ];
+
+  for (const [[what, pattern, damage], options] of sampled(2, damages))
+    it(`finds ${what} before and after a write, keeps running, and trims no entry`, options, async () => {
+      const { store, directory, each, write, trim, scrub, failures } = await open();
+      expect(await store.findDamage()).toBeUndefined();
+      const [oldest] = segmentsIn(directory);
+      each(pattern, damage);
+      expect(await store.findDamage()).toContain(directory);
+      await write();
+      await trim();
+      await scrub();
+      expect(await store.findDamage()).toContain(directory);
+      await store.close();
+      expect([segmentsIn(directory)[0], failures]).toEqual([oldest, []]);
+    });
 
   it('rewrites CURRENT and OPTIONS, and then the log', async () => {
     const { store, engineFiles, each, write, lastIndexAfterKill } = await open();
@@ -204,9 +201,8 @@ describe('an open store whose state files are damaged', () => {
 });
 
 describe('an open store whose log is damaged', () => {
-  it.each(sample(rotations, 3))(
-    'rewrites segments that were %s before it acknowledges the next write',
-    async (_, damage) => {
+  for (const [[how, damage], options] of sampled(3, rotations))
+    it(`rewrites segments that were ${how} before it acknowledges the next write`, options, async () => {
       const { store, each, write, repairs, lastIndexAfterKill } = await open();
       each(/\.seg$/, damage);
       await write();
@@ -215,28 +211,25 @@ describe('an open store whose log is damaged', () => {
       each(/\.seg$/, damage);
       await write();
       expect([repairs.length, await lastIndexAfterKill()]).toEqual([2, ENTRIES + 2]);
-    },
-  );
+    });
 
-  it.each(
-    sample<[string, RegExp, Damage]>(
-      [
-        ['a deleted full segment', /01\.seg$/, remove],
-        ['an active segment that was replaced by a copy', /02\.seg$/, replaceByCopy],
-        ['an emptied spare segment', /03\.seg$/, empty],
-        ['a deleted sync mark', /synced$/, remove],
-        ['a flipped bit in a full segment', /01\.seg$/, (path) => flipBit(path, 1_000)],
-      ],
-      2,
-    ),
-  )('finds and repairs %s without a write', async (_, pattern, damage) => {
-    const { store, each, scrub, repairs, lastIndexAfterKill } = await open();
-    each(pattern, damage);
-    await scrub();
-    expect(await store.findDamage()).toMatch(/raft-log/);
-    await store.repairLog();
-    expect([repairs.length, await store.findDamage(), await lastIndexAfterKill()]).toEqual([1, undefined, ENTRIES]);
-  });
+  const damages: [string, RegExp, Damage][] = [
+    ['a deleted full segment', /01\.seg$/, remove],
+    ['an active segment that was replaced by a copy', /02\.seg$/, replaceByCopy],
+    ['an emptied spare segment', /03\.seg$/, empty],
+    ['a deleted sync mark', /synced$/, remove],
+    ['a flipped bit in a full segment', /01\.seg$/, (path) => flipBit(path, 1_000)],
+  ];
+
+  for (const [[what, pattern, damage], options] of sampled(2, damages))
+    it(`finds and repairs ${what} without a write`, options, async () => {
+      const { store, each, scrub, repairs, lastIndexAfterKill } = await open();
+      each(pattern, damage);
+      await scrub();
+      expect(await store.findDamage()).toMatch(/raft-log/);
+      await store.repairLog();
+      expect([repairs.length, await store.findDamage(), await lastIndexAfterKill()]).toEqual([1, undefined, ENTRIES]);
+    });
 
   it('keeps writing if a spare segment is deleted before it is opened', async () => {
     const { directory, write, lastIndexAfterKill } = await open();

@@ -111,7 +111,9 @@ describe('a store with a corrupt block in a table', () => {
       path.endsWith('.sst') ? [[basename(path), hash]] : [],
     );
 
-  it('loses no table or entry in refused starts, even if each of them starts a compaction', async () => {
+  it('loses no table or entry in refused starts, even if each of them starts a compaction', {
+    tags: 'expensive',
+  }, async () => {
     const directory = join(temporaryFolder(), 'data');
     const { store, engine } = await openOnDisk(directory);
     const save = (index: number): Promise<void> => {

@@ -67,7 +67,9 @@ describe('the commands of the TLS page', () => {
     expect(log + doctor).not.toContain('--peer-cert-allowed-cn');
   });
 
-  it('refuse it without the allowed names too, and name that flag in the log and in doctor', async () => {
+  it('refuse it without the allowed names too, and name that flag in the log and in doctor', {
+    tags: 'expensive',
+  }, async () => {
     const { alice, m2, log, doctor } = await observe(members.replace(/--peer-cert-allowed-cn \S+/, ''));
     expect(alice).toContain('the client certificate lacks a DNS or IP subject alternative name');
     expect(m2).toContain('UNIMPLEMENTED');

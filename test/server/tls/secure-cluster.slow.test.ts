@@ -113,7 +113,9 @@ it('with peer TLS, members bootstrap, tolerate a failure, and send a snapshot to
   await Promise.all([own.close(), client.close()]);
 });
 
-it('members bootstrap with self-signed certificates, and reuse them after a restart', async () => {
+it('members bootstrap with self-signed certificates, and reuse them after a restart', {
+  tags: 'expensive',
+}, async () => {
   await begin();
   const initialMembers = ['a', 'b', 'c'] as const;
   const own = { 'peer-auto-tls': true, 'auto-tls': true, 'listen-client-urls': 'https://127.0.0.1:0' };

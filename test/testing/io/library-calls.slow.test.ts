@@ -34,26 +34,30 @@ describe('explore', () => {
     ['awaits fenced on pg', awaited, pg, 50],
     ['returns the promise of fenced on pg', returned, pg, 50],
     ['awaits fenced on mysql2', awaited, mysql, 80],
-  ])('passes a service that %s, with the assertions of the testing guide', async (_, update, real, seeds) => {
-    const codes = new Set<string>();
-    const { warnings } = await explore({ ...OPTIONS, seeds, deploys: true, callFailures: true }, async (cluster) => {
-      const pool = trackCalls(cluster, real as PgPool);
-      const run = (name: string) =>
-        finish(cluster, name, (client) => {
-          process.once('SIGTERM', () => void client.close());
-          return client
-            .mutex('m')
-            .run((grant) => update(pool, grant))
-            .catch((error) => {
-              codes.add(error.code);
-              assertAsInGuide(error);
-            });
-        });
-      await Promise.all(['a', 'b'].map(run));
-    });
-    expect(warnings).toEqual([]);
-    expect(codes).toContain('OUTCOME_UNKNOWN');
-  });
+  ])(
+    'passes a service that %s, with the assertions of the testing guide',
+    { tags: 'expensive' },
+    async (_, update, real, seeds) => {
+      const codes = new Set<string>();
+      const { warnings } = await explore({ ...OPTIONS, seeds, deploys: true, callFailures: true }, async (cluster) => {
+        const pool = trackCalls(cluster, real as PgPool);
+        const run = (name: string) =>
+          finish(cluster, name, (client) => {
+            process.once('SIGTERM', () => void client.close());
+            return client
+              .mutex('m')
+              .run((grant) => update(pool, grant))
+              .catch((error) => {
+                codes.add(error.code);
+                assertAsInGuide(error);
+              });
+          });
+        await Promise.all(['a', 'b'].map(run));
+      });
+      expect(warnings).toEqual([]);
+      expect(codes).toContain('OUTCOME_UNKNOWN');
+    },
+  );
 
   it('neither postpones nor fails a synchronous call of a library', async () => {
     const select = library('async (db) => { await db.query(); return [db.escape(1), db.escape(2)]; }');

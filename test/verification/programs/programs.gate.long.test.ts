@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { isGate } from '../../harness/seed.ts';
+import { expensiveIf } from '../../harness/tags.ts';
 import { programsStep } from '../nightly/steps.ts';
 import { CHOSEN_PLANS } from './findings/chosen-plans.ts';
 import { drawPlan } from './draw.ts';
@@ -8,7 +8,8 @@ import { withPlainQueues } from './groups.ts';
 import { isEdit } from './plan.ts';
 
 /** A seed takes about a second. */
-const SEEDS = isGate ? 6 : 80;
+const SEEDS = 80;
+const GATE_SEEDS = 3;
 const FINDINGS_SEEDS = 40;
 const RECOVERY_SEEDS = 40;
 
@@ -22,12 +23,13 @@ function programs(...flags: readonly string[]): Promise<{ readonly code: unknown
   });
 }
 
-it('the programs of the fixed seeds follow the recipe contract', async () => {
-  expect(await programs('--seeds', String(SEEDS))).toEqual({
-    code: 0,
-    output: expect.stringContaining(`${SEEDS} seeds, 0 failed`),
+for (const seeds of [GATE_SEEDS, SEEDS])
+  it(`the programs of ${seeds} fixed seeds follow the recipe contract`, expensiveIf(seeds > GATE_SEEDS), async () => {
+    expect(await programs('--seeds', String(seeds))).toEqual({
+      code: 0,
+      output: expect.stringContaining(`${seeds} seeds, 0 failed`),
+    });
   });
-});
 
 it.each([
   [611, 'a teardown ends a job beside the callback that has called close'],

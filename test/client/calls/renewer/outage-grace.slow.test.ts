@@ -9,7 +9,10 @@ import { serveMember } from '../../../server/rpc/served-member.ts';
 
 const WAIT = { timeout: 30_000 };
 
-it('a renewal in the worker thread does not confirm a lock after an outage', { timeout: 120_000 }, async () => {
+it('a renewal in the worker thread does not confirm a lock after an outage', {
+  tags: 'expensive',
+  timeout: 120_000,
+}, async () => {
   const member = await serveMember();
   const proxy = await FaultProxy.start(`127.0.0.1:${member.port}`);
   onTestFinished(() => proxy.stop());

@@ -255,7 +255,9 @@ describe('the NestJS module', () => {
     expect([events, await client.schedules.list()]).toEqual([['locked'], []]);
   });
 
-  it('reports its health as down during a one-hour outage, logs few messages, and then resumes all jobs', async () => {
+  it('reports its health as down during a one-hour outage, logs few messages, and then resumes all jobs', {
+    tags: 'expensive',
+  }, async () => {
     class Worker {
       @LeaderOnly('leader')
       async lead(term: Term): Promise<void> {

@@ -80,7 +80,9 @@ it('quoratectl doctor treats a certificate name mismatch as an unreachable URL, 
   await expect.poll(() => diagnose('doctor', ...args), { interval: 300 }).toEqual({ ...HEALTHY, findings });
 });
 
-it('the diagnosis API requires a login, redacts names in events except for root, and needs no quorum', async () => {
+it('the diagnosis API requires a login, redacts names in events except for root, and needs no quorum', {
+  tags: 'expensive',
+}, async () => {
   const url = await startThree(unreachable);
   const adminOf = (user?: string) => {
     const admin = createAdmin(url, {

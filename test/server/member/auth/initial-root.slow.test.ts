@@ -75,7 +75,9 @@ it('with an initial root password, neither new members nor a joining learner ser
   expect(response).toContain('user name is empty');
 }, 60_000);
 
-it('with an initial root password, a member rejects requests and is not ready until auth is enabled', async () => {
+it('with an initial root password, a member rejects requests and is not ready until auth is enabled', {
+  tags: 'expensive',
+}, async () => {
   const hashed = Promise.withResolvers<string>();
   const hash = vi.spyOn(nodeSecrets, 'hash').mockReturnValueOnce(hashed.promise);
   const server = await start({});
@@ -94,10 +96,11 @@ it('with an initial root password, a member rejects requests and is not ready un
   const events = await root.admin.diagnosis.events();
   await root.close();
   expect(JSON.stringify(events)).not.toContain('authentication is disabled');
-}, 60_000);
+});
 
 it.each(['builtin', 'grpc-js'])(
   'a member with a root password votes in a cluster without authentication, but rejects all clients (%s)',
+  { tags: 'expensive' },
   async (grpcServer) => {
     const urls = await Promise.all([0, 1].map(async () => `http://127.0.0.1:${await freePort()}`));
     const member = (place: number) => ({
@@ -154,7 +157,6 @@ it.each(['builtin', 'grpc-js'])(
     await post(open, 'auth/enable', {});
     await expectNoAnonymousRead(waiting);
   },
-  60_000,
 );
 
 it.each(['stranger', 'root'])(

@@ -79,7 +79,9 @@ it('the only survivor of three members reports through the diagnostics RPC why i
     .toEqual(expect.arrayContaining(['leader-known', 'leader-lost', 'election-begun', 'election-failed', 'peer-lost']));
 });
 
-it('the leader reports the address of the client that renews a lease, whichever API and member the client uses', async () => {
+it('the leader reports the address of the client that renews a lease, whichever API and member the client uses', {
+  tags: 'expensive',
+}, async () => {
   await startThree();
   const members = running.map(connect);
   const sdk = await Promise.all(

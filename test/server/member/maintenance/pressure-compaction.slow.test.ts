@@ -67,7 +67,7 @@ describe('automatic compaction when space runs low', () => {
     expect([leader.node.machine.compactedRevision, space.warnings()]).toEqual([-1, []]);
   });
 
-  it('keeps storage usage a little below the quota under continuous overwrites', async () => {
+  it('keeps storage usage a little below the quota under continuous overwrites', { tags: 'expensive' }, async () => {
     await start(3);
     const spaces = cluster.running.map((member) => watchSpace(member));
     const used: number[] = [];

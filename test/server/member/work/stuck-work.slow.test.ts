@@ -105,7 +105,7 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
     await expect.poll(member.metrics).toContain('quorate_work_stuck{problem="feed-stalled"} 0');
   });
 
-  it('is not reported for healthy work', async () => {
+  it('is not reported for healthy work', { tags: 'expensive' }, async () => {
     const { client, clock, findings } = await startTimedMember();
     const app = await client('app');
     await app.queue('later', { value }).add('job', { delay: 3_600_000 });

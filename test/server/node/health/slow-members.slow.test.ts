@@ -82,7 +82,9 @@ describe('a slow leader', () => {
     expect(elections()).toBe(0);
   });
 
-  it('is replaced only every five minutes once the load has slowed down the same leader twice', async () => {
+  it('is replaced only every five minutes once the load has slowed down the same leader twice', {
+    tags: 'expensive',
+  }, async () => {
     const { cluster, clock, stall, elections } = await busyCluster();
     stall(() => [cluster.leader()]);
     const counts = [];

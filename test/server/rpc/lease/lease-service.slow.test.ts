@@ -171,7 +171,9 @@ describe('a LeaseKeepAlive stream', () => {
     expect(renewals.responses.map(([id]) => id)).toEqual(Array.from({ length: count }, (_, id) => BigInt(id)));
   });
 
-  it('with hasleader=true fails with "no leader" once the leader has been lost for a grace period', async () => {
+  it('with hasleader=true fails with "no leader" once the leader has been lost for a grace period', {
+    tags: 'expensive',
+  }, async () => {
     const noLeader = { code: 14, details: 'etcdserver: no leader' };
     const renewals = new KeepAliveClient({ hasleader: 'true' });
     const other = new KeepAliveClient();

@@ -258,7 +258,7 @@ describe('GrpcPeerTransport', () => {
     expect([index, two.received]).toEqual([9, ['1: chunk a', '1: chunk b']]);
   });
 
-  it('sends a large snapshot with backpressure, without leaking event listeners', async () => {
+  it('sends a large snapshot with backpressure, without leaking event listeners', { tags: 'expensive' }, async () => {
     const warnings: string[] = [];
     const note = ({ name }: Error): void => void warnings.push(name);
     process.on('warning', note);

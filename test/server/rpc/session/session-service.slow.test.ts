@@ -127,7 +127,9 @@ describe('an SDK session stream over gRPC', () => {
     expect([kv?.version, Buffer.from(kv?.value ?? []).toString()]).toEqual([BigInt(count), `${count}`]);
   });
 
-  it('stops reading requests while the client reads no replies, and delivers all replies later', async () => {
+  it('stops reading requests while the client reads no replies, and delivers all replies later', {
+    tags: 'expensive',
+  }, async () => {
     const value = 'x'.repeat(20_000);
     const flow = observeNextSession();
     const { session } = await opened();

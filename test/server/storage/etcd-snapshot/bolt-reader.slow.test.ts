@@ -49,7 +49,7 @@ describe('the bbolt backup reader', async () => {
     expect(() => readAll(corrupted)).toThrow('is referenced twice');
   });
 
-  it('throws only BackupError for random bit flips', () => {
+  it('throws only BackupError for random bit flips', { tags: 'expensive' }, () => {
     const random = seededRandom(20_261_221);
     let refused = 0;
     for (let trial = 0; trial < 1_000; trial += 1) {

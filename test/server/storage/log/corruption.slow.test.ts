@@ -39,7 +39,7 @@ describe.each(['with', 'without'])('a log %s its sync mark', (variant) => {
     return log;
   }
 
-  it('is refused for a flipped bit in any byte of any record, including the last', async () => {
+  it('is refused for a flipped bit in any byte of any record, including the last', { tags: 'expensive' }, async () => {
     const { disk, file, files } = await damagedLog();
     expect(files.active.number).toBe(3);
     for (const number of [1, 2, 3]) {

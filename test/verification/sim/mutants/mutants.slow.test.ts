@@ -92,6 +92,7 @@ describe('the search for a simulator seed that catches a mutant (a deliberate bu
 
   it.each([...new Set(MUTANTS.map(({ focus }) => focus))])(
     'finds seeds that exercise the features that a mutant affects (feature set %#)',
+    { tags: 'expensive' },
     (focus) => {
       expect(new Set([...plansFor(mutantOf('a', focus), search)].map(({ seed }) => seed)).size).toBe(8);
     },
