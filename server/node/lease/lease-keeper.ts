@@ -299,15 +299,16 @@ export class LeaseKeeper {
   #waitForClient(timed: TimedLease, now: number): boolean {
     const lease = this.#deps.leases.get(timed.id);
     if (lease?.outageGraceMs === undefined) return false;
-    const leases = { all: this.#deps.leases.withOutageGrace, waiting: this.#waiting.size };
-    const wanted = this.#deps.outages.waitUntil(lease.ttlMs, this.#lastRenewal(lease, timed), leases, now);
+    const due = { ttlMs: lease.ttlMs, deadline: timed.deadline, renewedAt: this.#lastRenewal(lease, timed) };
+    const wanted = this.#deps.outages.waitUntil(due, this.#deps.leases.withOutageGrace, now);
     const until = Math.min(wanted, timed.deadline + lease.outageGraceMs);
     if (until <= now || this.#disconnects.due.has(lease.id)) {
       this.#waiting.delete(lease.id);
       return false;
     }
     this.#waiting.add(lease.id);
-    this.#deadlines.requeue(timed, until);
+    // A renewal does not move the heap entry, so the entry must be due by the deadline that a renewal would set.
+    this.#deadlines.requeue(timed, Math.min(until, now + lease.ttlMs));
     return true;
   }
 

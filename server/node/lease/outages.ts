@@ -11,9 +11,11 @@ export const REPORT_MS = 250;
 const CURRENT_MS = 4 * REPORT_MS;
 /** Clients are still returning while their late renewals are less than this far apart. */
 const RETURN_GAP_MS_MAX = 5_000;
-/** A fleet's time to reconnect, per lease with a grace. On two cores, 1,000 clients need 10 s until the first renewal. */
+/** A fleet's time to reconnect, per lease with a grace. On two cores, the first of 1,000 clients renews after 10 s. */
 const RECONNECT_MS_PER_LEASE = 30;
 const RECONNECT_MS_MAX = 30_000;
+/** A proxy closes the connections of a fleet one by one, within this share of the time to reconnect. */
+const CLOSING_SHARE = 0.1;
 const SILENCES_MAX = 64;
 /** The cluster is congested if the late clients number at least this many, and this share of the leases with a grace. */
 const LATE_CLIENTS_MIN = 8;
@@ -30,10 +32,11 @@ interface Report {
   readonly respondedAfter: number | undefined;
 }
 
-/** The number of leases with an outage grace, and of those among them that wait past their deadline. */
-interface LeaseCounts {
-  readonly all: number;
-  readonly waiting: number;
+interface DueLease {
+  readonly ttlMs: number;
+  readonly deadline: number;
+  /** The earliest possible time of the last renewal. */
+  readonly renewedAt: number;
 }
 
 export class Outages {
@@ -95,7 +98,7 @@ export class Outages {
    * the cluster is not serving them in time, as while a fleet reconnects. That counts as an outage.
    */
   arrivedLate(client: string, leases: number, now: number): void {
-    const needed = congestionThreshold(leases);
+    const needed = Math.max(LATE_CLIENTS_MIN, Math.ceil(leases * LATE_SHARE_MIN));
     this.#lateClients.delete(client);
     this.#lateClients.set(client, now);
     for (const [other, at] of this.#lateClients) {
@@ -105,13 +108,11 @@ export class Outages {
     if (this.#lateClients.size === needed) this.#congestedAt = now;
   }
 
-  /** Returns the earliest expiry of a lease that was last renewed at `renewedAt`. Call it again at that time. */
-  waitUntil(ttlMs: number, renewedAt: number, leases: LeaseCounts, now: number): number {
-    // A proxy closes its connections one by one, so some leases are still renewed after the first client has reconnected.
-    const areManyWaiting = leases.waiting >= congestionThreshold(leases.all);
-    if (!areManyWaiting && !this.#wasInterrupted(ttlMs, renewedAt, now)) return now;
-    const reconnectMs = Math.max(ttlMs, Math.min(leases.all * RECONNECT_MS_PER_LEASE, RECONNECT_MS_MAX));
-    const reconnectedAt = Math.max(renewedAt, this.#returnedAt(ttlMs, now)) + reconnectMs;
+  /** Returns the earliest expiry of one of the `leases` with a grace. Call it again at that time. */
+  waitUntil({ ttlMs, deadline, renewedAt }: DueLease, leases: number, now: number): number {
+    const reconnectMs = Math.min(leases * RECONNECT_MS_PER_LEASE, RECONNECT_MS_MAX);
+    if (!this.#wasInterrupted(ttlMs, renewedAt - reconnectMs * CLOSING_SHARE, now)) return now;
+    const reconnectedAt = Math.max(deadline - ttlMs, this.#returnedAt(ttlMs, now)) + Math.max(ttlMs, reconnectMs);
     return Math.max(reconnectedAt, this.#lateRenewalAt + Math.min(ttlMs, RETURN_GAP_MS_MAX));
   }
 
@@ -127,8 +128,4 @@ export class Outages {
     if (now - this.#activeAt > toleratedMs) return now - REPORT_MS;
     return Math.max(this.#congestedAt, this.#silences.findLast(({ ms }) => ms > toleratedMs)?.endedAt ?? -Infinity);
   }
-}
-
-function congestionThreshold(leases: number): number {
-  return Math.max(LATE_CLIENTS_MIN, Math.ceil(leases * LATE_SHARE_MIN));
 }

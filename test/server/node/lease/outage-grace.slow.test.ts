@@ -237,7 +237,7 @@ describe('a lease in a fleet with an outage grace', () => {
     await expectExpiryIn(15_000);
   });
 
-  it('waits with the other leases, although its last renewal followed the first reconnect', async () => {
+  it('waits although its last renewal followed the first reconnect', async () => {
     const { client, connect, advance, grant, expectExpiryIn } = await startFleet(500);
     await advance(1_000);
     connect();
@@ -247,9 +247,33 @@ describe('a lease in a fleet with an outage grace', () => {
     await expectExpiryIn(15_000);
   });
 
-  it('expires after its TTL if an older connection has lasted', async () => {
-    const { advance, grant, expectExpiryIn } = await startFleet(500);
+  it('waits from an election that follows a proxy restart', async () => {
+    const { cluster, client, connect, advance, grant, expectExpiryIn } = await startFleet(500);
+    await grant();
     await advance(1_000);
+    client.close();
+    connect();
+    await advance(1_000);
+    await cluster.run((await cluster.untilLeader()).node.handOver());
+    await expectExpiryIn(15_000);
+  });
+
+  it('expires after its TTL once it has returned from an outage', async () => {
+    const { client, connect, advance, grant, renew, expectExpiryIn } = await startFleet(1_000);
+    await grant();
+    client.close();
+    await advance(11_000);
+    connect();
+    for (const ms of [1_000, 3_000]) await advance(ms).then(() => renew(1n));
+    await expectExpiryIn(10_000);
+  });
+
+  it('expires after its TTL if it is granted after an outage, while the other leases still wait', async () => {
+    const { client, connect, advance, grant, expectExpiryIn } = await startFleet(1_000);
+    client.close();
+    await advance(1_000);
+    connect();
+    await advance(5_000);
     await grant();
     await expectExpiryIn(10_000);
   });

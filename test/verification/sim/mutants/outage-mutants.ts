@@ -88,14 +88,14 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
     focus: outageWith({ outage: 'clients cut off' }),
     test: { file: LEADER_TEST, title: 'waits for a slow return after a proxy restart' },
     hazard: 'After the restart of a proxy, live holders lose their locks while their handshakes wait.',
-    replacements: [{ file: 'node/lease/outages.ts', find: 'leases.all * RECONNECT_MS_PER_LEASE', replace: '0' }],
+    replacements: [{ file: 'node/lease/outages.ts', find: 'Math.max(ttlMs, reconnectMs)', replace: 'ttlMs' }],
   },
   {
     name: 'outage: the first reconnect ends the restart of a proxy',
     focus: outageWith({ outage: 'clients cut off' }),
-    test: { file: LEADER_TEST, title: 'waits with the other leases' },
+    test: { file: LEADER_TEST, title: 'waits although its last renewal followed' },
     hazard: 'Live holders lose their locks if the proxy closes their connections last.',
-    replacements: [{ file: 'node/lease/outages.ts', find: '!areManyWaiting && ', replace: '' }],
+    replacements: [{ file: 'node/lease/outages.ts', find: ' - reconnectMs * CLOSING_SHARE', replace: '' }],
   },
   {
     name: 'outage: witness may respond before a series of disconnects ends',
