@@ -134,18 +134,22 @@ it.each([
   { module: 'integrations/otel/index.js', needGrpc: [] },
   { module: 'integrations/outbox/index.js', needGrpc: ['relayOutbox'] },
   { module: 'integrations/rate-limit/index.js', needGrpc: [] },
-])('a bundle of one export of $module has gRPC only for $needGrpc', async ({ module, needGrpc }) => {
-  async function bundleOf(exported: string) {
-    const stdin = { contents: `export ${exported} from './dist/client/${module}';`, resolveDir: clientPackage };
-    const { metafile } = await build({ ...BUNDLE, stdin, packages: 'external' });
-    return Object.values(metafile.outputs)[0] ?? expect.unreachable();
-  }
-  const { exports } = await bundleOf('*');
-  expect(exports).not.toEqual([]);
-  const withGrpc: string[] = [];
-  for (const name of exports) {
-    const { imports } = await bundleOf(`{ ${name} }`);
-    if (imports.some(({ path }) => path === '@grpc/grpc-js')) withGrpc.push(name);
-  }
-  expect(withGrpc).toEqual(needGrpc);
-});
+])(
+  'a bundle of one export of $module has gRPC only for $needGrpc',
+  { tags: 'expensive' },
+  async ({ module, needGrpc }) => {
+    async function bundleOf(exported: string) {
+      const stdin = { contents: `export ${exported} from './dist/client/${module}';`, resolveDir: clientPackage };
+      const { metafile } = await build({ ...BUNDLE, stdin, packages: 'external' });
+      return Object.values(metafile.outputs)[0] ?? expect.unreachable();
+    }
+    const { exports } = await bundleOf('*');
+    expect(exports).not.toEqual([]);
+    const withGrpc: string[] = [];
+    for (const name of exports) {
+      const { imports } = await bundleOf(`{ ${name} }`);
+      if (imports.some(({ path }) => path === '@grpc/grpc-js')) withGrpc.push(name);
+    }
+    expect(withGrpc).toEqual(needGrpc);
+  },
+);

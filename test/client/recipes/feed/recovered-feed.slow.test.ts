@@ -11,7 +11,7 @@ import { backUp, runRestore } from '../../../integration/restoring.ts';
 
 const NEW_KEYS = Array.from({ length: 10 }, (_, index) => `d/new${index}`);
 
-describe.each(['function', 'sink'])('the copy of a feed with a %s', (kind) => {
+describe.each(['function', 'sink'])('the copy of a feed with a %s', { tags: 'expensive' }, (kind) => {
   it.each(['--force-new-cluster', '--bump-revision=0'])('equals the cluster after %s', async (flag) => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-recovered-feed-'));
     onTestFinished(() => rm(folder, { recursive: true }));

@@ -7,7 +7,7 @@ import { checkBrokenItem, checkBrokenWorkers, checkDatabaseOutage, checkDeploy, 
 
 const SEEDS = isNightly ? [1, 2, 3, 4, 5] : [1];
 
-describe.each(SEEDS)('300 items on three workers, with seed %i', (seed) => {
+describe.each(SEEDS)('300 items on three workers, with seed %i', { tags: 'expensive' }, (seed) => {
   it('have even shares, and only those that must move restart', async () => {
     const { cluster, workers, world, join, add, startsIn, shares, keysOf } = await startFleet(300, {}, seed);
     expect(shares()).toEqual([100, 100, 100]);

@@ -67,7 +67,7 @@ describe('items stay where they work', () => {
   });
 });
 
-describe('a worker is not suspect', () => {
+describe('a worker is not suspect', { tags: 'expensive' }, () => {
   it('after the loss of its lease, because one item has stalled on it before', async () => {
     const { cluster, workers, world, startsIn, shares, keysOf } = await startFleet(9);
     const [key = ''] = keysOf('a');
