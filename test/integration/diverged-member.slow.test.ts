@@ -93,6 +93,7 @@ it("a member whose data differs from the majority's stops, and gets the leader's
 
 it('if the members of a two-member cluster diverge, both stop until one is started with --force-new-cluster', {
   tags: 'expensive',
+  timeout: 30_000,
 }, async () => {
   const members = await membersOf(['a', 'b']);
   const servers = await Promise.all(members.map((options) => start(options)));

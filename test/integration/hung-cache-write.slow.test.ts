@@ -7,7 +7,7 @@ import { startServer } from '../../server/server.ts';
 import { OwnFile } from '../../server/storage/data-dir/own-file.ts';
 import { ANY_PORTS } from '../harness/ports.ts';
 
-it('a member stops although the write of its revision times hangs', async () => {
+it('a member stops although the write of its revision times hangs', { tags: 'expensive' }, async () => {
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-hung-write-'));
   const replace = vi.spyOn(OwnFile.prototype, 'replace').mockReturnValue(new Promise(() => undefined));
   onTestFinished(async () => {

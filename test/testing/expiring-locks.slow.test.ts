@@ -22,7 +22,7 @@ it('the timeline shows an expiry, and no deadlock that it ends', async () => {
   expect(lines).not.toMatch(/loses|releases|deadlock/);
 });
 
-it('explore counts no expiry as a lost lock, and does not warn that none was lost', async () => {
+it('explore counts no expiry as a lost lock, and does not warn that none was lost', { tags: 'expensive' }, async () => {
   const { locksLost, warnings } = await explore({ seeds: 80, members: 1, faults: ['pauseClient'] }, async (cluster) => {
     cluster.spawn('a', (client) => client.mutex('m').tryAcquire({ duration: 200 }));
     await cluster.advance(1_000);

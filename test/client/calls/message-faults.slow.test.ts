@@ -80,7 +80,7 @@ describe('exactly-once writes', longTimeout, () => {
     await cluster.run(client.close());
   });
 
-  it('preserve the total balance of concurrent transfers under faults', async () => {
+  it('preserve the total balance of concurrent transfers under faults', { tags: 'expensive' }, async () => {
     const { cluster, client } = await started(7);
     const random = seededRandom(7);
     const accounts = ['a', 'b', 'c', 'd'];

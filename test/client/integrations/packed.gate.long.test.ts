@@ -179,7 +179,7 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     expect(all.flatMap((program) => outputOf(program).match(/charges: /g) ?? [])).toHaveLength(1);
   });
 
-  it.each([0, 1])('runs example %i of the guide to rate limit stores', async (index) => {
+  it.each([0, 1])('runs example %i of the guide to rate limit stores', { tags: 'expensive' }, async (index) => {
     await write(`store-${index}.js`, blocksOf('rate-limit-stores', 'frameworks')[index]);
     expect(await node(`store-${index}.js`)).toEqual({ stdout: '99\n', stderr: '' });
   });
@@ -191,7 +191,7 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     expect(await node(`${guide}-guide.js`)).toEqual({ stdout: expect.stringContaining(output), stderr: '' });
   });
 
-  it('runs the Express program of the guide, which exits on SIGTERM', async (context) => {
+  it('runs the Express program of the guide, which exits on SIGTERM', { tags: 'expensive' }, async (context) => {
     await write('express.js', blocksOf(OTHER_GUIDE, 'express')[0]);
     const program = await start(context, 'express', [join(project, 'express.js')]);
     const [, port] = await untilPrinted(program, /port (\d+)\n/);
@@ -237,18 +237,22 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     it.each([
       ['mjs', esm],
       ['cjs', cjs],
-    ])('runs as app.%s, and contains no server, testing or framework code', async (extension, command) => {
-      await bundle(`${command} --metafile=meta.json`);
-      expect(await node(`dist/app.${extension}`)).toEqual({ stdout: 'locked\n', stderr: '' });
-      const { inputs }: Metafile = JSON.parse(await readFile(join(project, 'meta.json'), 'utf8'));
-      const paths = Object.keys(inputs).flatMap((path) => path.split('node_modules/').slice(1).slice(-1));
-      expect(paths).toContain('quorate/dist/client/index.js');
-      const isForeign = (path: string): boolean =>
-        /^quorate\/(?!dist\/(client|common|proto)\/)|^quorate\/dist\/client\/integrations\/|^(@nestjs|fastify)\//.test(
-          path,
-        );
-      expect(paths.filter(isForeign)).toEqual([]);
-    });
+    ])(
+      'runs as app.%s, and contains no server, testing or framework code',
+      { tags: 'expensive' },
+      async (extension, command) => {
+        await bundle(`${command} --metafile=meta.json`);
+        expect(await node(`dist/app.${extension}`)).toEqual({ stdout: 'locked\n', stderr: '' });
+        const { inputs }: Metafile = JSON.parse(await readFile(join(project, 'meta.json'), 'utf8'));
+        const paths = Object.keys(inputs).flatMap((path) => path.split('node_modules/').slice(1).slice(-1));
+        expect(paths).toContain('quorate/dist/client/index.js');
+        const isForeign = (path: string): boolean =>
+          /^quorate\/(?!dist\/(client|common|proto)\/)|^quorate\/dist\/client\/integrations\/|^(@nestjs|fastify)\//.test(
+            path,
+          );
+        expect(paths.filter(isForeign)).toEqual([]);
+      },
+    );
 
     it.runIf(needsNightly())(
       "fails as an ES module without esbuild's --banner flag, with the error that the guide quotes",

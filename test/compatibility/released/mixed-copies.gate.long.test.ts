@@ -93,7 +93,7 @@ for (const copy of ['this build', ...releases])
       expect(terms.map(({ signal }) => signal.aborted)).toEqual([true]);
     });
 
-    it('reports and traces the errors of a @LeaderOnly method', async () => {
+    it('reports and traces the errors of a @LeaderOnly method', { tags: 'expensive' }, async () => {
       const kinds = new Set<string>();
       const record = (event: unknown): void => void kinds.add((event as sdk.CallbackEvent).kind);
       subscribe('quorate:callback', record);

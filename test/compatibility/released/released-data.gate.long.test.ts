@@ -92,12 +92,10 @@ describe.runIf(requirePeer('quorate'))('a data directory of the first release', 
   );
 });
 
-describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
-  'the samples of release %s',
-  { timeout: timeoutMs },
-  (release) => {
-    // The gate runs every case only for the last release, so that its running time grows little with each release.
-    const isOlder = release !== RELEASES.at(-1);
+for (const release of RELEASES.slice(1)) {
+  // The gate opens the data of the first and the last release only, so that its running time does not grow with each release.
+  const options = { ...expensiveIf(release !== RELEASES.at(-1)), timeout: timeoutMs };
+  describe.runIf(requirePeer('quorate', 'etcdctl'))(`the samples of release ${release}`, options, () => {
     // A release that changed no format has only one sample of a single member.
     const backedUp = existsSync(releasedFile(release, 'one-classic.tgz')) ? 'one-classic' : 'one-rocksdb';
 
@@ -134,17 +132,15 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       { archive: 'three-classic', members: 3 },
     ];
 
-    for (const [at, { archive, members }] of archives.entries())
-      it(
-        `the data directory ${archive} opens with all data, and the state of its recipes is readable`,
-        expensiveIf(isOlder && at > 0),
-        async () => {
-          const specs = await unpackMembers(archive, members, root, release);
-          await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
-          for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
-          await checkSample(release, endpointsOf(specs), 'read');
-        },
-      );
+    it.for(archives)(
+      'the data directory $archive opens with all data, and the state of its recipes is readable',
+      async ({ archive, members }) => {
+        const specs = await unpackMembers(archive, members, root, release);
+        await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
+        for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
+        await checkSample(release, endpointsOf(specs), 'read');
+      },
+    );
 
     it.for(ifRecorded('forced'))('the %s cluster opens with all data, and continues its tokens', async (archive) => {
       const [spec] = (await unpackMembers(archive, 1, root, release)) as [MemberSpec];
@@ -176,7 +172,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
     );
 
     const backups = ['backup.db.gz', 'memory-backup.db.gz'].filter((name) => existsSync(releasedFile(release, name)));
-    it.for(backups)('%s restores with all keys and users', expensiveIf(isOlder), async (backup) => {
+    it.for(backups)('%s restores with all keys and users', async (backup) => {
       const specs = await planMembers(1, root);
       for (const spec of specs) {
         const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
@@ -188,8 +184,8 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       }
       await checkSample(release, endpointsOf(specs), 'recovered');
     });
-  },
-);
+  });
+}
 
 it.runIf(requirePeer('quorate'))('a member that release bbed14d6 removed stays stopped', async () => {
   const [, removed] = await unpackMembers('one-rocksdb', 2, root, 'bbed14d6');

@@ -37,7 +37,7 @@ async function stage() {
 }
 
 describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
-  it('are listed by depth, with the error of a blocking job and escaped names', async () => {
+  it('are listed by depth, with the error of a blocking job and escaped names', { tags: 'expensive' }, async () => {
     const { ctl, json, screen, findings, metrics } = await stage();
     expect(await json('queues', 'show', name)).toMatchObject({
       globalConcurrency: 1,
@@ -74,7 +74,7 @@ describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
     expect(text).not.toContain('retrying');
   });
 
-  it('explain why a job waits', async () => {
+  it('explain why a job waits', { tags: 'expensive' }, async () => {
     const { ctl, json, screen } = await stage();
     for (const [id, group, state, reason] of [
       ['odd2', odd, 'waiting', 'its group is blocked by the dead letter "odd0"'],

@@ -87,7 +87,7 @@ describe.runIf(requirePeer('quorate'))('the view of a queue', () => {
       `${'n'.repeat(512)}/`,
       { code: 1, errors: expect.stringContaining('8 MiB') },
     ],
-  ])('%s', async (_, namespace, result) => {
+  ])('%s', { tags: 'expensive' }, async (_, namespace, result) => {
     const { client, ctl } = await startTimedMember();
     const queue = (await client('app', namespace)).queue('mail', { value });
     for (let index = 0; index < 50; index += 1) await queue.add('x'.repeat(250_000), { id: `job${index}` });

@@ -32,7 +32,9 @@ describe.runIf(requirePeer('quorate'))('quoratectl', () => {
     expect(JSON.stringify(tablesOf(await screen('schedule', { name })))).toContain('waiting');
   });
 
-  it('lists and shows the locks and elections of a user with one prefix, without --namespace', async () => {
+  it('lists and shows the locks and elections of a user with one prefix, without --namespace', {
+    tags: 'expensive',
+  }, async () => {
     const { client, clock, enableAuth, toolsOf } = await startTimedMember();
     const [own, other] = [await client('api'), await client('other', 'hidden/')];
     // More than one page, and the oldest lock has the last name.

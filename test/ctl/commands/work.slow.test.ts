@@ -242,7 +242,9 @@ it('quoratectl lists queues without reading all jobs of a long queue', async () 
   expect(keys).toBe(0);
 });
 
-it("quoratectl's service, partition, queue and feed listings tolerate foreign and malformed records", async () => {
+it("quoratectl's service, partition, queue and feed listings tolerate foreign and malformed records", {
+  tags: 'expensive',
+}, async () => {
   const red = '\x1b[31m';
   const lease = await client.lease.grant({ ttl: 900_000 });
   const values = [

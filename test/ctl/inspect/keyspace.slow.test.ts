@@ -143,7 +143,7 @@ describe('the listings of quoratectl', () => {
     },
   );
 
-  it('draws the levels of a tree below a large directory', async () => {
+  it('draws the levels of a tree below a large directory', { tags: 'expensive' }, async () => {
     const whole = (await outputOf('tree')).split('\n');
     const lines = (await outputOf('tree --depth 2')).split('\n');
     const levels = whole.filter((line) => !/^.{8,}[├└]/u.test(line));

@@ -34,7 +34,9 @@ function start(name: string, url: string, others: readonly string[]): Promise<Ru
   return server;
 }
 
-it('the first member of a cluster that has since grown does not bootstrap a second cluster after losing its disk', async () => {
+it('the first member of a cluster that has since grown does not bootstrap a second cluster after losing its disk', {
+  tags: 'expensive',
+}, async () => {
   const urlOf = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
   const [a, b, c] = [await urlOf(), await urlOf(), await urlOf()];
   const first = await start('a', a, []);

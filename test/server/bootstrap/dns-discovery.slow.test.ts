@@ -74,6 +74,7 @@ const untilLogged = (text: string): Promise<void> =>
 
 it('DNS discovery waits for late SRV records, and is skipped once the member has data', {
   tags: 'expensive',
+  timeout: 30_000,
 }, async () => {
   dns.records.set(NAME, [record(1)]);
   const first = start(0);
@@ -96,7 +97,7 @@ it('DNS discovery waits for late SRV records, and is skipped once the member has
   expect(await namesAt(await start(0))).toEqual(['m0', 'm1', 'm2']);
 });
 
-it('DNS discovery joins an existing cluster whose SRV records omit the new member', async () => {
+it('DNS discovery joins an existing cluster whose SRV records omit the new member', { tags: 'expensive' }, async () => {
   dns.records.set('_etcd-server-blue._tcp.example.test', [record(0)]);
   const blue = { 'discovery-srv-name': 'blue' };
   const first = await start(0, blue);

@@ -44,7 +44,9 @@ it.each([
   },
 );
 
-it('the startup error for an etcd data directory suggests a restore command that migrates the data', async () => {
+it('the startup error for an etcd data directory suggests a restore command that migrates the data', {
+  tags: 'expensive',
+}, async () => {
   const source = await start(join(root, 'source'));
   const writer = await connect(source);
   const { revision } = await writer.kv.put('old', 'data');

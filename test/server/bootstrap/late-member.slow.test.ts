@@ -17,7 +17,10 @@ function rewind(dataDir: string): void {
   writeFileSync(file, JSON.stringify({ ...identity, phase: 'founding' }));
 }
 
-it('a new cluster has all features although an initial member has never connected', { tags: 'expensive' }, async () => {
+it('a new cluster has all features although an initial member has never connected', {
+  tags: 'expensive',
+  timeout: 60_000,
+}, async () => {
   const root = mkdtempSync(join(tmpdir(), 'quorate-late-member-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const urls = [await freePort(), await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`);

@@ -61,7 +61,9 @@ async function valueAt(server: RunningServer, write?: string): Promise<string> {
 
 const IGNORED = 'using the identity in the data directory: the bootstrap flags are ignored';
 
-it('a single member keeps its data when its peer URLs, --initial-cluster-token and --initial-cluster change', async () => {
+it('a single member keeps its data when its peer URLs, --initial-cluster-token and --initial-cluster change', {
+  tags: 'expensive',
+}, async () => {
   const first = await freePort();
   const second = await freePort();
   const initial = {

@@ -69,6 +69,7 @@ it.each([
 
 it('an existing cluster without authentication serves no client while ETCD_ROOT_PASSWORD is set', {
   tags: 'expensive',
+  timeout: 60_000,
 }, async () => {
   const dataDir = join(folder, 'data');
   await start({}, dataDir);

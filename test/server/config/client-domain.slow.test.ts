@@ -46,16 +46,20 @@ async function expectPublished(url: string): Promise<void> {
   await expect.poll(published, { timeout: 20_000 }).toEqual([url]);
 }
 
-it('--advertise-client-domain appends a domain to the advertised host, unless --advertise-client-urls is set', async () => {
+it('--advertise-client-domain appends a domain to the advertised host, unless --advertise-client-urls is set', {
+  tags: 'expensive',
+  timeout: 60_000,
+}, async () => {
   await expectPublished(`http://q-0.localhost:${await start('plain', 'http', {})}`);
   await expectPublished(`http://q-0.localhost.shop.svc.cluster.local:${await start('plain', 'http', DOMAIN)}`);
   await start('plain', 'http', { ...DOMAIN, 'advertise-client-urls': 'http://q.example:1' });
   await expectPublished('http://q.example:1');
   expect(warnings).toContainEqual(expect.stringContaining('--advertise-client-domain is ignored'));
-}, 60_000);
+});
 
 it('a member appends --advertise-client-domain to its advertised host only once its certificate covers that name', {
   tags: 'expensive',
+  timeout: 60_000,
 }, async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('short', { san: 'DNS:q,DNS:*.localhost' });

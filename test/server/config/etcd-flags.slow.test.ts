@@ -81,7 +81,9 @@ it('--max-learners sets the number of learners that a leader accepts', async () 
   expect(await add()).toContain('too many learner members');
 });
 
-it('members whose peer certificate allows only serverAuth form a cluster by dialing with --peer-client-cert-file', async () => {
+it('members whose peer certificate allows only serverAuth form a cluster by dialing with --peer-client-cert-file', {
+  tags: 'expensive',
+}, async () => {
   const authority = new Authority();
   const serving = authority.issue('serving', { usage: 'serverAuth' });
   const dialing = authority.issue('dialing', { usage: 'clientAuth' });

@@ -28,13 +28,15 @@ async function peakSemiSpaceMib(options: string): Promise<number> {
   return Number((await promisify(execFile)(process.execPath, args, { env })).stdout);
 }
 
-it('a semi-space grows to at most a sixteenth of a small heap', async () => {
+it('a semi-space grows to at most a sixteenth of a small heap', { tags: 'expensive' }, async () => {
   const peakMib = await peakSemiSpaceMib('--max-old-space-size=160');
   expect(peakMib).toBeGreaterThan(0);
   expect(peakMib).toBeLessThan(11);
 });
 
-it('a member stops the growth of its semi-space at the limit, and allows it again after the semi-space has shrunk', () => {
+it('a member stops the growth of its semi-space at the limit, and allows it again after the semi-space has shrunk', {
+  tags: 'expensive',
+}, () => {
   const nodeArgs = [
     '--max-old-space-size=160',
     '--expose-gc',

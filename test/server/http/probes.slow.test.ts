@@ -78,7 +78,7 @@ it('/livez passes with or without a quorum, and /readyz passes only with a quoru
   expect(body).toMatch(/\[\+\]voter ok\n[^]*\[-\]quorum failed: no majority for \d+ s/);
 });
 
-it('a member exports etcd_server_has_leader 0 while it waits to bootstrap', async () => {
+it('a member exports etcd_server_has_leader 0 while it waits to bootstrap', { tags: 'expensive' }, async () => {
   void start(0);
   await expect.poll(() => statusOf(0, '/livez')).toBe(200);
   const metrics = await (await fetch(`${probeUrls[0]}/metrics`)).text();

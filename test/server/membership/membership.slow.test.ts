@@ -120,7 +120,9 @@ describe('three members', () => {
     expect((await (await sdkOf(newcomer)).kv.get('k', { consistency: 'serializable' }))?.text()).toBe('v');
   });
 
-  it('let a new or wiped member add itself to the cluster if it is configured to join automatically', async () => {
+  it('let a new or wiped member add itself to the cluster if it is configured to join automatically', {
+    tags: 'expensive',
+  }, async () => {
     const [places, servers] = await startCluster(3);
     const [first, second] = servers as [RunningServer, RunningServer];
     const [, b] = places as [MemberSpec, MemberSpec];
@@ -187,7 +189,9 @@ describe('three members', () => {
     await (await sdkOf(second)).kv.put('k', 'alone');
   });
 
-  it('send the MemberRemove response even if the request removes the member that handles it', async () => {
+  it('send the MemberRemove response even if the request removes the member that handles it', {
+    tags: 'expensive',
+  }, async () => {
     const [places, servers] = await startCluster(3);
     const [first, second] = servers as [RunningServer, RunningServer, RunningServer];
     for (const [at, server] of [first, second].entries()) {

@@ -91,7 +91,7 @@ describe('the test harness that simulates power failures', () => {
     { fault: 'a log that ignores writes', wrapDisk: withLyingLog, problem: 'lost' },
     { fault: 'an engine that never flushes', wrapDisk: withoutFlush, problem: 'the run broke' },
     { fault: 'an engine whose batches are not atomic', wrapDisk: withTornBatches, problem: 'is missing' },
-  ])('detects $fault', async ({ wrapDisk, problem }) => {
+  ])('detects $fault', { tags: 'expensive' }, async ({ wrapDisk, problem }) => {
     const faulty: PowerCutOptions = { ...singleMember, wrapDisk };
     const whole = await powerCutRun(faulty);
     expect(whole.problems).toEqual([]);

@@ -63,7 +63,9 @@ describe('a leader whose disk takes longer than an election timeout', () => {
     expect(node.core.term).toBe(term);
   });
 
-  it('stays leader if the cause is a large write that is equally slow on the followers', async () => {
+  it('stays leader if the cause is a large write that is equally slow on the followers', {
+    tags: 'expensive',
+  }, async () => {
     const keys = 20_000;
     let isSlow = false;
     const wrapDisk = (disk: StoreDisk): StoreDisk => {
@@ -156,7 +158,7 @@ describe('a RaftNode cluster', () => {
     expect(await versionOf(again, 'k0')).toBe(requests);
   });
 
-  it('applies a burst that exceeds the limit of pending disk writes', async () => {
+  it('applies a burst that exceeds the limit of pending disk writes', { tags: 'expensive' }, async () => {
     cluster = new NodeCluster(1);
     await cluster.start(1n);
     const leader = await cluster.untilLeader();

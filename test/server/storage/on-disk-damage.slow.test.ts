@@ -123,7 +123,9 @@ describe('an open store whose folder is lost', () => {
     expect(fs.readdirSync(directory)).toEqual(['identity.json']);
   });
 
-  it('fails the next write after a second store has opened its files, and leaves that store intact', async () => {
+  it('fails the next write after a second store has opened its files, and leaves that store intact', {
+    tags: 'expensive',
+  }, async () => {
     const { store, engineFiles, directory, each, write } = await open();
     expect(engineFiles.hasLostLock).toBe(false);
     each(/state-db.LOCK$/, remove);

@@ -15,7 +15,7 @@ it('a member with a pending read stops although its TestClock never advances', a
   await probe;
 });
 
-it('a leader without a successor stops although its TestClock never advances', async () => {
+it('a leader without a successor stops although its TestClock never advances', { tags: 'expensive' }, async () => {
   const clock = new TestClock();
   const urls = [await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`);
   const cluster = urls.map((url, index) => `m${index}=${url}`).join();

@@ -49,7 +49,7 @@ describe('a member and client on a virtual clock (TestClock)', () => {
     await stuck.close();
   });
 
-  it('expire a leased key after the same virtual time in every run', async () => {
+  it('expire a leased key after the same virtual time in every run', { tags: 'expensive' }, async () => {
     const moments = [];
     for (const _ of [1, 2]) {
       const stuck = await connectStuck();

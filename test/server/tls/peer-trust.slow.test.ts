@@ -114,7 +114,7 @@ describe('the warning about the peer port', () => {
     expect((await open(flags)).advisories()).toHaveLength(count);
   });
 
-  it('appears when a reloaded CA file gains the client CA', async () => {
+  it('appears when a reloaded CA file gains the client CA', { tags: 'expensive' }, async () => {
     const peers = new Authority('peers');
     const logged: string[] = [];
     const ports = await open(trust(root, peers), loggerTo(logged));
@@ -138,7 +138,9 @@ describe('the warning about the peer port', () => {
     }
   });
 
-  it('is joined by a warning for doctor when a rotation installs such a certificate', async () => {
+  it('is joined by a warning for doctor when a rotation installs such a certificate', {
+    tags: 'expensive',
+  }, async () => {
     const own = root.issue('rotated');
     const files = { 'peer-client-cert-file': own.certFile, 'peer-client-key-file': own.keyFile };
     const { peer } = await open({ ...trust(root, root), ...files });

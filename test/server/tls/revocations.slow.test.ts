@@ -75,7 +75,9 @@ it.each(['builtin', 'grpc-js'])('a revocation closes only the connections of tha
   expect(kept.map(({ destroyed }) => destroyed)).toEqual([false, false, false]);
 });
 
-it('the revocation of an intermediate CA that only the client presents closes its connections', async () => {
+it('the revocation of an intermediate CA that only the client presents closes its connections', {
+  tags: 'expensive',
+}, async () => {
   const intermediate = new Authority('intermediate', 365, authority);
   const leaf = intermediate.issue('leaf');
   const chain = { ...leaf, cert: leaf.cert + intermediate.cert };

@@ -101,7 +101,7 @@ it('certificate rotation fails no client call, on existing or new connections', 
   expect(calls).toBeGreaterThanOrEqual(ROTATIONS);
 });
 
-it('certificate rotation loses no Raft message or snapshot between peers', async () => {
+it('certificate rotation loses no Raft message or snapshot between peers', { tags: 'expensive' }, async () => {
   use(0);
   const received: number[] = [];
   const sides: { readonly transport: GrpcPeerTransport; readonly own: Certificates }[] = [];

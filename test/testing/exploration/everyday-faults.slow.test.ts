@@ -166,7 +166,7 @@ describe('a call that fails', () => {
 describe('explore with coincidences', () => {
   const PATIENT = { timeout: Infinity };
 
-  it("finds a write between an instance's first read and its subscription", async () => {
+  it("finds a write between an instance's first read and its subscription", { tags: 'expensive' }, async () => {
     const scenario = (isFixed: boolean) => async (cluster: TestCluster) => {
       let cached: string | undefined;
       cluster.spawn('reader', async (client) => {

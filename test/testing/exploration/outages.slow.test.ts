@@ -51,7 +51,7 @@ describe('explore with outages', () => {
     expect((await failureOf({ ...OPTIONS, faults: [], ...printed }, scenario)).timeline).toEqual(timeline);
   });
 
-  it('shrinks to the outage if the failure needs no late client', async () => {
+  it('shrinks to the outage if the failure needs no late client', { tags: 'expensive' }, async () => {
     const { faults } = await failureOf({ ...OUTAGES, members: 3 }, async (cluster) => {
       const check = () =>
         assert(

@@ -133,7 +133,7 @@ describe('explore with a tracked pool below an ORM', () => {
 
 describe('a tracked call inside another tracked call', () => {
   // With a real second for each query, this test would exceed its timeout.
-  it('takes its virtual millisecond without blocking the outer call', async () => {
+  it('takes its virtual millisecond without blocking the outer call', { tags: 'expensive' }, async () => {
     const cluster = await startCluster(OPTIONS);
     const pool = trackCalls(cluster, { query: async () => undefined });
     const db = trackCalls(cluster, { select: () => Promise.resolve().then(() => pool.query()) });

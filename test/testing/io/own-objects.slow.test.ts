@@ -114,7 +114,7 @@ describe('a listener of a tracked dependency', () => {
     expect(fake.leave(listener)).toBe(true);
   });
 
-  it('causes no warning because it has two parameters', async () => {
+  it('causes no warning because it has two parameters', { tags: 'expensive' }, async () => {
     const { warnings } = await explore({ ...OPTIONS, seeds: 1, faults: [] }, async (cluster) => {
       const route = trackCalls(cluster, (_handler: Listener) => ({ id: 1 }));
       await finish(cluster, 'a', () => route((_request, _response) => undefined));

@@ -64,7 +64,7 @@ describe('a subclass of Promise that a tracked call returns, and that is not awa
     expect(await cluster.advanceUntil(call)).toBe(1);
   });
 
-  it('stops virtual time only twice if it needs virtual time to settle', async () => {
+  it('stops virtual time only twice if it needs virtual time to settle', { tags: 'expensive' }, async () => {
     class Gated extends Promise<void> {
       override then(...gatedHandlers: []): Promise<never> {
         return super.then<never>(...gatedHandlers);

@@ -131,7 +131,7 @@ describe('a dependency from trackCalls', () => {
     expect(warnings).toEqual([expect.stringMatching(/closing a dependency .*: refused/)]);
   });
 
-  it('fails the test with too many pending calls', async () => {
+  it('fails the test with too many pending calls', { tags: 'expensive' }, async () => {
     const cluster = await startCluster(OPTIONS);
     const call = trackCalls(cluster, async () => undefined);
     const calls = finish(cluster, 'a', () => Promise.all(Array.from({ length: 10_001 }, () => call())));
@@ -184,7 +184,9 @@ describe('a dependency from trackCalls', () => {
     },
   );
 
-  it('passes a synchronous callback through, and warns of a callback that is never called', async () => {
+  it('passes a synchronous callback through, and warns of a callback that is never called', {
+    tags: 'expensive',
+  }, async () => {
     const { warnings } = await explore({ ...OPTIONS, seeds: 2, faults: [] }, async (cluster) => {
       const store = trackCalls(cluster, {
         now: (callback: () => number) => callback(),

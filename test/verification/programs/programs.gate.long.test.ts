@@ -23,9 +23,12 @@ function programs(...flags: readonly string[]): Promise<{ readonly code: unknown
   });
 }
 
-for (const seeds of [GATE_SEEDS, SEEDS])
-  it(`the programs of ${seeds} fixed seeds follow the recipe contract`, expensiveIf(seeds > GATE_SEEDS), async () => {
-    expect(await programs('--seeds', String(seeds))).toEqual({
+for (const { first, seeds } of [
+  { first: 1, seeds: GATE_SEEDS },
+  { first: GATE_SEEDS + 1, seeds: SEEDS - GATE_SEEDS },
+])
+  it(`the programs of ${seeds} seeds from ${first} follow the recipe contract`, expensiveIf(first > 1), async () => {
+    expect(await programs('--first', String(first), '--seeds', String(seeds))).toEqual({
       code: 0,
       output: expect.stringContaining(`${seeds} seeds, 0 failed`),
     });
@@ -83,7 +86,7 @@ it.each(Object.entries(CHOSEN_PLANS))('the findings are true if %s', { tags: 'ex
   });
 });
 
-it('the command fails with a finding that the nightly search can read', async () => {
+it('the command fails with a finding that the nightly search can read', { tags: 'expensive' }, async () => {
   const services = [{ name: 's0', recipe: 'mutex', options: { ttl: -1 }, behaviors: [] }];
   const { code, output } = await programs(
     '--plan',

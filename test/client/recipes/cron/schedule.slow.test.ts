@@ -174,7 +174,9 @@ describe('triggering a cron job manually', () => {
 });
 
 describe('client.cron on a slow cluster', () => {
-  it('still runs jobs when starting a run takes longer than the interval between ticks', async () => {
+  it('still runs jobs when starting a run takes longer than the interval between ticks', {
+    tags: 'expensive',
+  }, async () => {
     await startThree();
     await all.until(10);
     const latency = vi.spyOn(PeerNetwork.prototype, 'latencyMs').mockReturnValue(200);

@@ -25,18 +25,22 @@ async function ruleAt(minutes: number, { client }: Instance): Promise<string | u
   return (await client.schedules.list())[0]?.rule;
 }
 
-it.each(['closed', 'killed'])('returns ten to twelve minutes after a canary was %s', async (how) => {
-  const stable = await join('stable', HOURLY, { retries: 2 });
-  const canary = await join('canary', YEARLY);
-  expect(await ruleAt(13, stable)).toBe(YEARLY);
-  if (how === 'closed') await leave(canary);
-  else all.cluster.kill(canary.client);
-  expect([await ruleAt(23, stable), await ruleAt(25, stable)]).toEqual([YEARLY, HOURLY]);
-  expect((await stable.client.kv.get('cron/job/spec'))?.text()).toContain('"retries":2');
-  expect(all.warnings.at(-1)).toContain('returns to the options of this instance');
-  await all.until(26 * MINUTE);
-  expect(await countCommands(all.cluster, 120_000)).toBe(0);
-});
+it.each(['closed', 'killed'])(
+  'returns ten to twelve minutes after a canary was %s',
+  { tags: 'expensive' },
+  async (how) => {
+    const stable = await join('stable', HOURLY, { retries: 2 });
+    const canary = await join('canary', YEARLY);
+    expect(await ruleAt(13, stable)).toBe(YEARLY);
+    if (how === 'closed') await leave(canary);
+    else all.cluster.kill(canary.client);
+    expect([await ruleAt(23, stable), await ruleAt(25, stable)]).toEqual([YEARLY, HOURLY]);
+    expect((await stable.client.kv.get('cron/job/spec'))?.text()).toContain('"retries":2');
+    expect(all.warnings.at(-1)).toContain('returns to the options of this instance');
+    await all.until(26 * MINUTE);
+    expect(await countCommands(all.cluster, 120_000)).toBe(0);
+  },
+);
 
 it('returns once, to the latest instance that is still live', async () => {
   const first = await join('first', '1 * * * *');
@@ -75,7 +79,7 @@ it('counts again after an instance with the stored options has run for a second'
   expect([await ruleAt(18, stable), await ruleAt(20, stable)]).toEqual([YEARLY, HOURLY]);
 });
 
-it('does not count an outage', async () => {
+it('does not count an outage', { tags: 'expensive' }, async () => {
   const stable = await join('stable', HOURLY);
   await leave(await join('canary', YEARLY));
   await all.until(5 * MINUTE);

@@ -123,30 +123,34 @@ it('a counter works after --bump-revision=0 of a cluster that was never recovere
   expect(await nextIn(await restore(cluster, backup, { bumpRevision: 0 }))).toBe(2);
 });
 
-it.each(['restore', '--force-new-cluster'])('%s prints the command that ends the rejection', async (recovery) => {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-recovered-ids-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  let output = '';
-  async function serve(name: string, isForced: boolean, work: (client: Client) => Promise<void>): Promise<Buffer> {
-    const config = createConfig({ 'data-dir': join(folder, name), 'force-new-cluster': isForced, ...ANY_PORTS });
-    const server = await startServer(config, { logger: { ...silentLogger, warn: (text) => void (output += text) } });
-    const client = await connect(server, { timeout: 60_000 });
-    try {
-      await work(client);
-      return await backUpServer(server);
-    } finally {
-      await client.close();
-      await server.stop();
+it.each(['restore', '--force-new-cluster'])(
+  '%s prints the command that ends the rejection',
+  { tags: 'expensive' },
+  async (recovery) => {
+    const folder = await mkdtemp(join(tmpdir(), 'quorate-recovered-ids-'));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    let output = '';
+    async function serve(name: string, isForced: boolean, work: (client: Client) => Promise<void>): Promise<Buffer> {
+      const config = createConfig({ 'data-dir': join(folder, name), 'force-new-cluster': isForced, ...ANY_PORTS });
+      const server = await startServer(config, { logger: { ...silentLogger, warn: (text) => void (output += text) } });
+      const client = await connect(server, { timeout: 60_000 });
+      try {
+        await work(client);
+        return await backUpServer(server);
+      } finally {
+        await client.close();
+        await server.stop();
+      }
     }
-  }
-  const file = join(folder, 'backup.db');
-  await writeFile(file, await serve('former', false, async (client) => expect(await nextOf(client)).toBe(1)));
-  const isForced = recovery !== 'restore';
-  if (!isForced) output = (await runRestore(file, '--data-dir', join(folder, 'restored'))).out;
-  await serve(isForced ? 'former' : 'restored', isForced, async (client) => {
-    expect(await nextOf(client)).toBe(STALE);
-    await client.kv.add('ids/orders', 100);
-    expect(await nextOf(client)).toBe(102);
-  });
-  expect(output).toMatch(/quoratectl add ids\/NAME AMOUNT.*recovered data lacks/);
-});
+    const file = join(folder, 'backup.db');
+    await writeFile(file, await serve('former', false, async (client) => expect(await nextOf(client)).toBe(1)));
+    const isForced = recovery !== 'restore';
+    if (!isForced) output = (await runRestore(file, '--data-dir', join(folder, 'restored'))).out;
+    await serve(isForced ? 'former' : 'restored', isForced, async (client) => {
+      expect(await nextOf(client)).toBe(STALE);
+      await client.kv.add('ids/orders', 100);
+      expect(await nextOf(client)).toBe(102);
+    });
+    expect(output).toMatch(/quoratectl add ids\/NAME AMOUNT.*recovered data lacks/);
+  },
+);

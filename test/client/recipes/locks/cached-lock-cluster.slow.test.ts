@@ -47,7 +47,9 @@ it.each([true, false])(
   },
 );
 
-it('a client with locks keeps its idle connection, and its writes do not stall in a Raft leader transfer', async () => {
+it('a client with locks keeps its idle connection, and its writes do not stall in a Raft leader transfer', {
+  tags: 'expensive',
+}, async () => {
   const { cluster, client } = await started(5);
   const held = await cluster.run(client.mutex('held').acquire());
   await cluster.run(client.mutex('kept', { keepFor: 600_000 }).run(() => undefined));

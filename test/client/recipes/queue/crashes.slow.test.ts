@@ -146,7 +146,7 @@ describe('a job that crashes its process', () => {
   it.each([
     ['at once', 0],
     ['as the last of many poison jobs', 19],
-  ])('spares a long neighbor %s', async (_, losses) => {
+  ])('spares a long neighbor %s', { tags: 'expensive' }, async (_, losses) => {
     const { cluster, queue, put, deadIds, runCrashing } = await start();
     await put('long', { losses });
     await queue.add(1, { id: 'poison' });

@@ -43,7 +43,7 @@ describe('without the option attempts, a group', () => {
     expect([done, await queue.stats()]).toMatchObject([['b0', 'a0', 'a1', 'a2'], EMPTY]);
   });
 
-  it('gets a dead letter after 100 errors', async () => {
+  it('gets a dead letter after 100 errors', { tags: 'expensive' }, async () => {
     const { cluster, queue } = await start({ backoff: 0 });
     await cluster.advance(10 * SECOND);
     expect(await Array.fromAsync(queue.deadLetters())).toMatchObject([{ id: 'a0', attempts: 100 }]);

@@ -283,7 +283,9 @@ describe('stalled partitions', () => {
     expect(clients.map(isLive)).toEqual([false, true, true]);
   });
 
-  it('keeps the rebalanceDelay and even shares beside a partition that stalls everywhere', async () => {
+  it('keeps the rebalanceDelay and even shares beside a partition that stalls everywhere', {
+    tags: 'expensive',
+  }, async () => {
     const obey: Body = ({ signal }) => aborted(signal);
     const stalls = (_name: string, index: number) => index === 5;
     const { cluster, clients, join, layout } = await startWorkers(

@@ -55,7 +55,9 @@ async function diagnose(command: string, ...args: string[]) {
 
 const HEALTHY = { code: 0, findings: ['client-urls-unreachable'], reports: ['a', 'b', 'c'] };
 
-it('quoratectl status and doctor query members that they cannot reach through a member that they can reach', async () => {
+it('quoratectl status and doctor query members that they cannot reach through a member that they can reach', {
+  tags: 'expensive',
+}, async () => {
   const endpoint = `--endpoints=${await startThree(unreachable)}`;
   await expect.poll(() => diagnose('doctor', endpoint), { interval: 300 }).toEqual(HEALTHY);
   expect((await runCtl(['status', endpoint])).output).toContain('cannot be reached from here: b at 127.0.0.2:');
@@ -65,7 +67,9 @@ it('quoratectl status and doctor query members that they cannot reach through a 
     .toEqual({ code: 0, findings: ['member-silent', 'client-urls-unreachable'], reports: ['a', 'b', undefined] });
 });
 
-it('quoratectl doctor treats a certificate name mismatch as an unreachable URL, not as a failed member', async () => {
+it('quoratectl doctor treats a certificate name mismatch as an unreachable URL, not as a failed member', {
+  tags: 'expensive',
+}, async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('member', { san: 'IP:127.0.0.1' });
   const url = await startThree((port) => ({

@@ -77,6 +77,7 @@ it('with an initial root password, neither new members nor a joining learner ser
 
 it('with an initial root password, a member rejects requests and is not ready until auth is enabled', {
   tags: 'expensive',
+  timeout: 60_000,
 }, async () => {
   const hashed = Promise.withResolvers<string>();
   const hash = vi.spyOn(nodeSecrets, 'hash').mockReturnValueOnce(hashed.promise);
@@ -100,7 +101,7 @@ it('with an initial root password, a member rejects requests and is not ready un
 
 it.each(['builtin', 'grpc-js'])(
   'a member with a root password votes in a cluster without authentication, but rejects all clients (%s)',
-  { tags: 'expensive' },
+  { tags: 'expensive', timeout: 60_000 },
   async (grpcServer) => {
     const urls = await Promise.all([0, 1].map(async () => `http://127.0.0.1:${await freePort()}`));
     const member = (place: number) => ({

@@ -41,7 +41,9 @@ function connect(server: RunningServer | undefined): Client {
   return client;
 }
 
-it('the only survivor of three members reports through the diagnostics RPC why it has no leader', async () => {
+it('the only survivor of three members reports through the diagnostics RPC why it has no leader', {
+  tags: 'expensive',
+}, async () => {
   await startThree();
   const client = connect(running[2]);
   const getReport = (): Promise<LookResponse> => callOn(client, DiagnosisDefinition, look, {});

@@ -145,7 +145,7 @@ it.each([60, 3, 0.25])(
   },
 );
 
-it('auto-compaction works with authentication enabled', async () => {
+it('auto-compaction works with authentication enabled', { tags: 'expensive', timeout: 30_000 }, async () => {
   const options = { 'data-dir': ':memory:', 'auto-compaction-retention': '1s', ...ANY_PORTS };
   const server = await startServer(createConfig(options));
   const client = new Client((server.clientUrls[0] ?? '').replace('http://', ''), credentials.createInsecure());
@@ -163,7 +163,7 @@ it('auto-compaction works with authentication enabled', async () => {
   await expect.poll(() => old().catch(({ code }) => code), { timeout: 20_000 }).toBe('COMPACTED');
   await root.close();
   await server.stop();
-}, 30_000);
+});
 
 it('auto-compaction in revision mode keeps the configured number of revisions', async () => {
   expect(await compactions({ revisions: 100 }, 3)).toEqual([

@@ -79,7 +79,7 @@ describe('automatic compaction when space runs low', () => {
     expect(alarmChanges).toBe(0);
   });
 
-  it('is proposed by a follower if only that follower is short of heap memory', async () => {
+  it('is proposed by a follower if only that follower is short of heap memory', { tags: 'expensive' }, async () => {
     await start(3);
     const [small = leader] = cluster.followers();
     const heap = new HeapAccount(100_000);

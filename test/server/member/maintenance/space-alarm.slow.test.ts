@@ -185,7 +185,9 @@ it('an exactly-once put that the NOSPACE alarm rejects leaves its sequence numbe
   expect(await write(1, del('k'))).toBe('ok');
 });
 
-it('a warning that old revisions take more space than the live keys is logged once, and a compaction clears it', async () => {
+it('a warning that old revisions take more space than the live keys is logged once, and a compaction clears it', {
+  tags: 'expensive',
+}, async () => {
   const leader = await start(1);
   const lines: string[] = [];
   const log = (text: string): number => lines.push(text);

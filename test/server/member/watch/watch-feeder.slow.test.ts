@@ -98,7 +98,9 @@ describe('a watcher', () => {
     expect(batches.filter(({ watchId }) => watchId === 0n).length).toBeLessThan(120);
   });
 
-  it('receives the previous values of a 10,001-key delete, which need several disk reads', async () => {
+  it('receives the previous values of a 10,001-key delete, which need several disk reads', {
+    tags: 'expensive',
+  }, async () => {
     const { cluster, member, history } = await single();
     const keys = Array.from({ length: 10_001 }, (_, at) => `k${at}`);
     await cluster.run(member.kv.txn(txn({ success: keys.map((key) => put(key, 'before')) })));

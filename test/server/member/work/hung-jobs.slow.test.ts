@@ -52,7 +52,9 @@ const UNREPORTED: Readonly<Record<string, Case>> = {
 };
 
 describe.runIf(requirePeer('quorate'))('a hung job', () => {
-  it('is reported after an hour without progress, if other jobs wait behind it and the consumer has no limit', async () => {
+  it('is reported after an hour without progress, if other jobs wait behind it and the consumer has no limit', {
+    tags: 'expensive',
+  }, async () => {
     const { server, clock, findings } = await startTimedMember();
     const warnings: string[] = [];
     const warn = (text: string): unknown => text.startsWith('the consumer') && warnings.push(text);

@@ -158,7 +158,7 @@ describe.runIf(requirePeer('quorate'))('healthy work is neither interrupted nor 
     expect(JSON.stringify(await json('events'))).not.toContain('"grant');
   });
 
-  it('for a rolling deploy of all recipes', async () => {
+  it('for a rolling deploy of all recipes', { tags: 'expensive' }, async () => {
     const { client, clock, findings, json } = await startTimedMember();
     const producer = await client('producer');
     const done = new Set<Recipe>();

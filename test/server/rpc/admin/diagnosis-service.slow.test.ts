@@ -43,7 +43,9 @@ it('the Diagnosis service of a leader reports its role, request counts and lease
   expect(response).toMatchObject({ isLeader: true, renewals: [{ lease: 5n, caller: '10.0.0.1:1' }] });
 });
 
-it('the Diagnosis service of a member without a leader reports its failed requests and election attempts', async () => {
+it('the Diagnosis service of a member without a leader reports its failed requests and election attempts', {
+  tags: 'expensive',
+}, async () => {
   const report = await serve({ voters: 3 });
   const client = member.connect();
   const put = PutRequest.fromPartial({ key: Buffer.from('k') });

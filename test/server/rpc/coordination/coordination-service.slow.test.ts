@@ -170,7 +170,9 @@ describe('a lock holder in the Coordination service', () => {
 });
 
 describe('Coordination.Describe', () => {
-  it('rejects a lock listing above the response size limit, but serves it with a page limit', async () => {
+  it('rejects a lock listing above the response size limit, but serves it with a page limit', {
+    tags: 'expensive',
+  }, async () => {
     const [metadata, value] = [Buffer.alloc(4_096), Buffer.alloc(4_096)];
     // The listing repeats each holder and waiter, with all its names, for each of its 16 locks.
     const session = new GrpcClient(client);

@@ -108,7 +108,9 @@ beforeAll(async () => {
 });
 afterAll(() => plain.close());
 
-it(`the gRPC server leaks no memory and keeps serving after ${SEEDS} connections with corrupt frames`, async () => {
+it(`the gRPC server leaks no memory and keeps serving after ${SEEDS} connections with corrupt frames`, {
+  tags: 'expensive',
+}, async () => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const random = seededRandom(seed);
     const near = openConnection();

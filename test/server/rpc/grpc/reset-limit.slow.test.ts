@@ -45,6 +45,7 @@ it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>(
   ['/watch', 1_400, (id) => [requestFrame(id, 'GET /watch/other', {}, flag.endStream)]],
 ])(
   'the rapid reset protection lets a client cancel streams that already got a response (%s, %i streams)',
+  { tags: 'expensive' },
   async (_, count, call) => {
     const client = RawClient.connect(member.port);
     client.send(frame('window', 0, number32(2 ** 30)), requestFrame(1, 'GET /watch/key', {}, flag.endStream));

@@ -153,7 +153,7 @@ describe('a LeaseKeepAlive stream', () => {
     expect(await renewals.ended).toMatchObject({ code: 13 });
   });
 
-  it(`stops reading at ${renewalsPerStreamMax} pending renewals`, async () => {
+  it(`stops reading at ${renewalsPerStreamMax} pending renewals`, { tags: 'expensive' }, async () => {
     const held = Promise.withResolvers<bigint>();
     fixture.leases.onKeepAlive = () => held.promise;
     const renewals = new KeepAliveClient();

@@ -187,7 +187,7 @@ describe('GrpcPeerTransport', () => {
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
   });
 
-  it('records traffic metrics per peer, and drops those of a removed member', async () => {
+  it('records traffic metrics per peer, and drops those of a removed member', { tags: 'expensive' }, async () => {
     const [one, two] = await pair([7n, 7n]);
     const link = one.stats.of(2n);
     expect(link).toMatchObject({ lastContactAt: undefined, sentBytes: 0, sendFailures: 0 });

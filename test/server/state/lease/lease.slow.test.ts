@@ -173,7 +173,7 @@ describe('the size limit of a lease', () => {
     expect(machine.leases.size).toBe(0);
   });
 
-  it(`rejects a Put beyond ${LEASE_KEY_BYTES_MAX} bytes of attached keys`, () => {
+  it(`rejects a Put beyond ${LEASE_KEY_BYTES_MAX} bytes of attached keys`, { tags: 'expensive' }, () => {
     const machine = machineWith(1n);
     const large = 'x'.repeat(1024 * 1024);
     const keys = LEASE_KEY_BYTES_MAX / (large.length + 8);

@@ -147,6 +147,7 @@ function effectOf(machine: StateMachine, command: Command): unknown {
 
 it.each(Array.from({ length: FEATURE_LEVEL - FLOOR_LEVEL + 1 }, (_, index) => FLOOR_LEVEL + index))(
   'a restored cluster and its original at feature level %i give the same results for further commands',
+  { tags: 'expensive' },
   async (level) => {
     for (let seed = firstSeed(), last = seed + HISTORIES; seed < last; seed += 1) {
       const random = seededRandom(seed);

@@ -4,6 +4,7 @@ import { type Random, seededRandom } from '../../../../server/lib/random.ts';
 import { EngineError } from '../../../../server/storage/engine/engine.ts';
 import { segmentName } from '../../../../server/storage/log/segment-format.ts';
 import { firstSeed, runs } from '../../../harness/seed.ts';
+import { expensiveIf } from '../../../harness/tags.ts';
 import {
   type Content,
   contentAfter,
@@ -99,20 +100,22 @@ async function newMember(seed: number): Promise<Member> {
 describe('the log after a crash', () => {
   const seeds = Array.from({ length: runs({ always: 2, nightly: 100 }) }, (_, run) => firstSeed() + run);
 
-  it.each(seeds.flatMap((seed) => ENDINGS.map((ending) => ({ seed, ending }))))(
-    'has every acknowledged batch, and all or nothing of the next: $ending at each operation, seed $seed',
-    async ({ seed, ending }) => {
-      let step = 1;
-      for (; ; step += 1) {
-        const member = await newMember(seed);
-        if (!(await member.run(40, step, ending))) break;
-        await member.check();
-        await member.run(5, Infinity, 'power cut');
-        await member.check();
-      }
-      expect(step).toBeGreaterThan(100);
-    },
-  );
+  for (const seed of seeds)
+    it.each(ENDINGS)(
+      `has every acknowledged batch, and all or nothing of the next: %s at each operation, seed ${seed}`,
+      expensiveIf(seed !== seeds[0]),
+      async (ending) => {
+        let step = 1;
+        for (; ; step += 1) {
+          const member = await newMember(seed);
+          if (!(await member.run(40, step, ending))) break;
+          await member.check();
+          await member.run(5, Infinity, 'power cut');
+          await member.check();
+        }
+        expect(step).toBeGreaterThan(100);
+      },
+    );
 
   it('has every acknowledged batch after a series of crashes, many of them during recovery', {
     tags: 'expensive',

@@ -33,7 +33,7 @@ function disagreeing(question: Question): Rounds {
 }
 
 describe('the simulation of bootstrap with crashes and disk loss', () => {
-  it(`has no violation in ${SEEDS} seeds`, () => {
+  it(`has no violation in ${SEEDS} seeds`, { tags: 'expensive' }, () => {
     const counts = { withoutLoss: 0, afterLoss: 0, stranded: 0 };
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       const { violation, disksLost, voting, members } = runBootstrap(seed);

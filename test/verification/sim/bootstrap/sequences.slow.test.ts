@@ -8,7 +8,9 @@ function runAll(rules: typeof REAL_RULES): void {
   for (let seed = 1; seed <= SEEDS; seed += 1) new Sequence(seed, rules).run();
 }
 
-it(`no member bootstraps beside data that it has seen, and all end in one cluster, in ${SEEDS} sequences`, () => {
+it(`no member bootstraps beside data that it has seen, and all end in one cluster, in ${SEEDS} sequences`, {
+  tags: 'expensive',
+}, () => {
   expect(() => runAll(REAL_RULES)).not.toThrow();
 });
 

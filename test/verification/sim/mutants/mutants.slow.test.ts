@@ -98,7 +98,7 @@ describe('the search for a simulator seed that catches a mutant (a deliberate bu
     },
   );
 
-  it('stops if no remaining seed exercises the mutated feature', () => {
+  it('stops if no remaining seed exercises the mutated feature', { tags: 'expensive' }, () => {
     expect([...plansFor(mutantOf('a', SLICES_WITH_LEASES), { ...search, from: 4_250_000_000 })]).toEqual([]);
   });
 

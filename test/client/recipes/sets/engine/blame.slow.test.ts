@@ -22,7 +22,9 @@ describe.each(SEEDS)('300 items on three workers, with seed %i', { tags: 'expens
   const shape = { count: 300, seed };
 
   it('keep running beside one that blocks', () => checkBrokenItem(shape, 'block'));
-  it('leave a worker on which all throw, and return after its repair', () => checkBrokenWorkers(shape, 'throw'));
+  it('leave a worker on which all throw, and return after its repair', { tags: 'expensive' }, () =>
+    checkBrokenWorkers(shape, 'throw'),
+  );
   it('work again after an outage of their database', { tags: 'expensive' }, () =>
     checkDatabaseOutage(shape, 'throw', 40_000),
   );
@@ -36,10 +38,14 @@ describe('items that have run for long, with a progressTimeout of a minute,', { 
 });
 
 describe('partitions', () => {
-  it('wait for a replacement in a rolling deploy, although the previous one has got a smaller share', () =>
-    checkDeploy({ count: 302, isPartitions: true }, 'hang', false));
-  it('stay with healthy workers beside one on which all block', () =>
-    checkBrokenWorkers({ count: 12, isPartitions: true }, 'block'));
+  it(
+    'wait for a replacement in a rolling deploy, although the previous one has got a smaller share',
+    { tags: 'expensive' },
+    () => checkDeploy({ count: 302, isPartitions: true }, 'hang', false),
+  );
+  it('stay with healthy workers beside one on which all block', { tags: 'expensive' }, () =>
+    checkBrokenWorkers({ count: 12, isPartitions: true }, 'block'),
+  );
 
   const throwing = { count: 12, isPartitions: true };
   it('keep running beside one that throws, which tries other workers', () => checkBrokenItem(throwing, 'throw'));
@@ -91,7 +97,7 @@ describe('a work set', () => {
     expect(Math.max(...times.slice(1).map((at, index) => at - (times[index] ?? 0)))).toBeLessThan(31_000);
   });
 
-  it('gives a new worker its share of the healthy items beside broken ones', async () => {
+  it('gives a new worker its share of the healthy items beside broken ones', { tags: 'expensive' }, async () => {
     const { world, join, startsIn, shares } = await startFleet(60);
     world.faultOf = (key) => Number(key.slice(1)) % 3 === 0 && 'throw';
     await startsIn(2 * MINUTE);

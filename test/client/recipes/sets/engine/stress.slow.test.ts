@@ -78,10 +78,11 @@ describe('the workers of a large set visit each item no more often than those of
 
   it('when a worker joins', () => expectLinear(({ join, startsIn }) => startsIn(2_000, () => join('b'))));
 
-  it('when they return from an outage', () =>
+  it('when they return from an outage', { tags: 'expensive' }, () =>
     expectLinear(async ({ cluster, startsIn }) => {
       const heal = cluster.partition(cluster.members);
       await startsIn(15_000);
       await startsIn(30_000, heal);
-    }));
+    }),
+  );
 });
