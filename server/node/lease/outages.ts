@@ -90,7 +90,7 @@ export class Outages {
 
   /** Records a late renewal. It counts only if an outage since the previous one, at `renewedAt`, explains it. */
   renewedLate(ttlMs: number, renewedAt: number, now: number): void {
-    if (this.#wasInterrupted(ttlMs, renewedAt, now)) this.#lateRenewalAt = now;
+    if (Math.max(this.#returnedAt(ttlMs, now), this.#oldestConnectionAt()) > renewedAt) this.#lateRenewalAt = now;
   }
 
   /**
@@ -111,15 +111,18 @@ export class Outages {
   /** Returns the earliest expiry of one of the `leases` with a grace. Call it again at that time. */
   waitUntil({ ttlMs, deadline, renewedAt }: DueLease, leases: number, now: number): number {
     const reconnectMs = Math.min(leases * RECONNECT_MS_PER_LEASE, RECONNECT_MS_MAX);
-    if (!this.#wasInterrupted(ttlMs, renewedAt - reconnectMs * CLOSING_SHARE, now)) return now;
-    const reconnectedAt = Math.max(deadline - ttlMs, this.#returnedAt(ttlMs, now)) + Math.max(ttlMs, reconnectMs);
+    const returnedAt = this.#returnedAt(ttlMs, now);
+    const connectedAt = this.#oldestConnectionAt();
+    if (returnedAt <= renewedAt && connectedAt <= renewedAt - reconnectMs * CLOSING_SHARE) return now;
+    // Clients that never stay connected must not move the wait beyond the last renewal or the election.
+    const outageEndedAt = Math.max(returnedAt, Math.min(connectedAt, deadline - ttlMs));
+    const reconnectedAt = outageEndedAt + Math.max(ttlMs, reconnectMs);
     return Math.max(reconnectedAt, this.#lateRenewalAt + Math.min(ttlMs, RETURN_GAP_MS_MAX));
   }
 
-  /** Whether all clients were silent after `since`, or all have lost their connections, as in the restart of a proxy. */
-  #wasInterrupted(ttlMs: number, since: number, now: number): boolean {
-    if (this.#returnedAt(ttlMs, now) > since) return true;
-    return ![...this.#reports.values()].some(({ connectedAt }) => connectedAt <= since);
+  /** Returns the start of the oldest active connection. All earlier ones are lost, as in the restart of a proxy. */
+  #oldestConnectionAt(): number {
+    return this.#reports.values().reduce((oldest, { connectedAt }) => Math.min(oldest, connectedAt), Infinity);
   }
 
   /** Returns the end of the last congestion or silence beyond a renewal interval, or its earliest end if it continues. */

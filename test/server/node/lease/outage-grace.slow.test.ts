@@ -206,15 +206,46 @@ describe('a lease with an outage grace waits', () => {
 });
 
 describe('a lease in a fleet with an outage grace', () => {
-  /** Grants the leases 2 to `leases`, while one client is connected. */
+  /** Grants the leases 2 to `leases`, while one client has been connected for a minute. */
   async function startFleet(leases: number) {
     const fixture = await start();
-    const { cluster, member, connect } = fixture;
+    const { cluster, member, connect, advance } = fixture;
     const client = connect();
+    await advance(60_000);
     const grant = (id: number) => member().leases.grant({ id: BigInt(id), ttl: 10n, outageGraceMs: 120_000 });
     await cluster.run(Promise.all(Array.from({ length: leases - 1 }, (_, at) => grant(at + 2))));
-    return { ...fixture, client };
+    const electMember3 = async (): Promise<void> => {
+      cluster.member(1n).node.transferLeadership(3n);
+      await advance(50);
+      expect(await cluster.untilLeader()).toBe(cluster.member(3n));
+    };
+    return { ...fixture, client, electMember3 };
   }
+
+  it('expires after its TTL if it is among the first leases with a grace', async () => {
+    const { grant, expectExpiryIn } = await startFleet(500);
+    await grant();
+    await expectExpiryIn(10_000);
+  });
+
+  it.each(['the first grant', 'a deploy', 'a member restart'])(
+    'expires a TTL after an election that is 8 s after %s',
+    async (event) => {
+      const { cluster, client, connect, advance, grant, electMember3, expectExpiryIn } = await startFleet(500);
+      if (event === 'a deploy') {
+        client.close();
+        connect();
+      }
+      if (event === 'a member restart') {
+        cluster.crash(3n);
+        await cluster.startAll();
+      }
+      await advance(8_000);
+      await grant();
+      await electMember3();
+      await expectExpiryIn(10_000);
+    },
+  );
 
   it.each([
     [500, 15_000],
@@ -244,18 +275,18 @@ describe('a lease in a fleet with an outage grace', () => {
     await advance(1_000);
     await grant();
     client.close();
-    await expectExpiryIn(15_000);
+    await expectExpiryIn(14_000);
   });
 
-  it('waits from an election that follows a proxy restart', async () => {
-    const { cluster, client, connect, advance, grant, expectExpiryIn } = await startFleet(500);
+  it('waits through an election that follows a proxy restart', async () => {
+    const { client, connect, advance, grant, electMember3, expectExpiryIn } = await startFleet(500);
     await grant();
-    await advance(1_000);
+    await advance(3_000);
     client.close();
     connect();
     await advance(1_000);
-    await cluster.run((await cluster.untilLeader()).node.handOver());
-    await expectExpiryIn(15_000);
+    await electMember3();
+    await expectExpiryIn(14_000);
   });
 
   it('expires after its TTL once it has returned from an outage', async () => {

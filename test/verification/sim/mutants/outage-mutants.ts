@@ -98,6 +98,15 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
     replacements: [{ file: 'node/lease/outages.ts', find: ' - reconnectMs * CLOSING_SHARE', replace: '' }],
   },
   {
+    name: 'outage: each election restarts the wait for a fleet',
+    focus: outageWith({ outage: 'clients cut off' }),
+    test: { file: LEADER_TEST, title: 'expires a TTL after an election' },
+    hazard: 'After an election in a healthy cluster, a dead holder keeps its locks for up to 30 s.',
+    replacements: [
+      { file: 'node/lease/outages.ts', find: 'Math.min(connectedAt, deadline - ttlMs)', replace: 'deadline - ttlMs' },
+    ],
+  },
+  {
     name: 'outage: witness may respond before a series of disconnects ends',
     focus: outageWith({ releaseOnDisconnect: true, outage: 'balancer restart', fault: 'none', outageGrace: 120_000 }),
     hazard: 'A load balancer that closes its connections one after another moves the locks of live holders.',
