@@ -61,6 +61,8 @@ describe.runIf(requirePeer('quorate'))(`NestJS ${VERSION}`, () => {
       test: {
         include: ['test/client/integrations/nestjs/nestjs.slow.test.ts'],
         testTimeout: 120_000,
+        // Only the checkout's configuration declares the tags.
+        strictTags: false,
         reporters: [['json', { stdout: true }]],
       },
     };
