@@ -90,7 +90,7 @@ export class Outages {
 
   /** Records a late renewal. It counts only if an outage since the previous one, at `renewedAt`, explains it. */
   renewedLate(ttlMs: number, renewedAt: number, now: number): void {
-    if (Math.max(this.#returnedAt(ttlMs, now), this.#oldestConnectionAt()) > renewedAt) this.#lateRenewalAt = now;
+    if (this.#wasInterrupted(ttlMs, renewedAt, renewedAt, now)) this.#lateRenewalAt = now;
   }
 
   /**
@@ -111,13 +111,17 @@ export class Outages {
   /** Returns the earliest expiry of one of the `leases` with a grace. Call it again at that time. */
   waitUntil({ ttlMs, deadline, renewedAt }: DueLease, leases: number, now: number): number {
     const reconnectMs = Math.min(leases * RECONNECT_MS_PER_LEASE, RECONNECT_MS_MAX);
-    const returnedAt = this.#returnedAt(ttlMs, now);
+    if (!this.#wasInterrupted(ttlMs, renewedAt, renewedAt - reconnectMs * CLOSING_SHARE, now)) return now;
     const connectedAt = this.#oldestConnectionAt();
-    if (returnedAt <= renewedAt && connectedAt <= renewedAt - reconnectMs * CLOSING_SHARE) return now;
     // Clients that never stay connected must not move the wait beyond the last renewal or the election.
-    const outageEndedAt = Math.max(returnedAt, Math.min(connectedAt, deadline - ttlMs));
+    const outageEndedAt = Math.max(this.#returnedAt(ttlMs, now), Math.min(connectedAt, deadline - ttlMs));
     const reconnectedAt = outageEndedAt + Math.max(ttlMs, reconnectMs);
     return Math.max(reconnectedAt, this.#lateRenewalAt + Math.min(ttlMs, RETURN_GAP_MS_MAX));
+  }
+
+  /** Whether a silence or congestion ended after `renewedAt`, or no connection from `connectedBy` is left. */
+  #wasInterrupted(ttlMs: number, renewedAt: number, connectedBy: number, now: number): boolean {
+    return this.#returnedAt(ttlMs, now) > renewedAt || this.#oldestConnectionAt() > connectedBy;
   }
 
   /** Returns the start of the oldest active connection. All earlier ones are lost, as in the restart of a proxy. */
