@@ -113,13 +113,13 @@ export class Outages {
     const reconnectMs = Math.min(leases * RECONNECT_MS_PER_LEASE, RECONNECT_MS_MAX);
     if (!this.#wasInterrupted(ttlMs, renewedAt, renewedAt - reconnectMs * CLOSING_SHARE, now)) return now;
     const connectedAt = this.#oldestConnectionAt();
-    // Clients that never stay connected must not move the wait beyond the last renewal or the election.
+    // The wait starts by `deadline - ttlMs`, the last renewal or the election, even if clients never stay connected.
     const outageEndedAt = Math.max(this.#returnedAt(ttlMs, now), Math.min(connectedAt, deadline - ttlMs));
     const reconnectedAt = outageEndedAt + Math.max(ttlMs, reconnectMs);
     return Math.max(reconnectedAt, this.#lateRenewalAt + Math.min(ttlMs, RETURN_GAP_MS_MAX));
   }
 
-  /** Whether a silence or congestion ended after `renewedAt`, or no connection from `connectedBy` is left. */
+  /** Whether a silence or congestion ended after `renewedAt`, or every active connection started after `connectedBy`. */
   #wasInterrupted(ttlMs: number, renewedAt: number, connectedBy: number, now: number): boolean {
     return this.#returnedAt(ttlMs, now) > renewedAt || this.#oldestConnectionAt() > connectedBy;
   }
