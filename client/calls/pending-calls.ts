@@ -68,6 +68,7 @@ export class PendingCalls<Call extends PendingCall> {
       return false;
     }
     this.#options.history.saw(reader.revision);
+    this.#options.load.succeeded(call);
     this.#remove(call);
     this.writes.answered(call);
     call.resolve(response, reader.revision);

@@ -1,10 +1,12 @@
 /**
  * Decides which new calls an overloaded client drops. It does no I/O, and never delays a call.
  *
- * Its only evidence of an overload is the client's own backlog. A slower link, a stall, an outage or a burst raises the
- * backlog in one step. Only a load above the capacity raises it again and again while responses arrive.
+ * The evidence of an overload is the client's own backlog. A slower link, a stall, an outage or a burst raises the
+ * backlog in one step. Only a load above the capacity raises it again and again while responses arrive. Other clients can
+ * also keep the cluster's queue long without making it longer, so calls are dropped as well while all responses are too late.
  * See contributing/adr/0047-load-shedding.md.
  */
+import { type CallTimes, TimeoutStreaks } from './timeout-streaks.ts';
 
 /** A sample covers at least this time and this many responses. In the rates, older samples fade by `decay`. */
 const SAMPLE = { ms: 50, responses: 8, decay: 0.75 } as const;
@@ -33,6 +35,11 @@ const TARGET = { ms: 25, overBase: 1.5 } as const;
 const END = { ms: 1_000, share: 1 / 4 } as const;
 
 export type LoadKind = 'read' | 'write' | 'fenced' | 'lock';
+
+interface TimedCall extends CallTimes {
+  /** Undefined for a request that is never dropped. */
+  readonly loadKind: LoadKind | undefined;
+}
 
 /** The growth of the backlog, as of its latest peak. */
 interface Growth {
@@ -73,19 +80,25 @@ export class LoadControl {
   /** The shortest response time since the link last became slow. */
   #baseMs = Infinity;
   #overload: Overload | undefined;
+  readonly #streaks = new TimeoutStreaks<LoadKind>();
 
-  /** Records the response to a request that was made `ms` ago. */
-  answered(ms: number): void {
+  /** Records the response to a request of the session, even if the request has timed out. */
+  answered(request: CallTimes, now: number): void {
     this.#sample.responses += 1;
-    this.#sample.totalMs += ms;
+    this.#sample.totalMs += now - request.startedAt;
+    this.#streaks.answered(request, now);
+  }
+
+  /** Records a call that has received its response in time. */
+  succeeded({ startedAt, deadlineAt, loadKind }: TimedCall): void {
+    if (loadKind !== undefined) this.#streaks.succeeded(loadKind, (deadlineAt - startedAt) / MARGIN);
   }
 
   /** Records a call that has timed out. That shows nothing if the cluster was silent all the while. */
-  missed(
-    { startedAt, deadlineAt }: { readonly startedAt: number; readonly deadlineAt: number },
-    wasSent: boolean,
-  ): void {
+  missed(call: TimedCall, wasSent: boolean): void {
+    const { startedAt, deadlineAt, loadKind } = call;
     if (!wasSent) this.#sample.expired += 1;
+    if (loadKind !== undefined) this.#streaks.missed(loadKind, call);
     if (this.#overload !== undefined && this.#sample.startedAt >= startedAt)
       this.#overload.missedMs = Math.max(this.#overload.missedMs, deadlineAt - startedAt);
   }
@@ -117,7 +130,8 @@ export class LoadControl {
         activeAt: now,
         calmMs: 0,
       };
-    } else if (overload !== undefined) {
+    } else if (overload !== undefined && responseMs <= overload.missedMs) {
+      // Slower responses bring the end no closer: the dropped calls would fail, and would make the queue longer.
       const { capacity } = overload;
       const isExceeded = this.#rate + recent.dropped / recent.ms > capacity * MARGIN;
       const isStarved = this.#rate < capacity * END.share;
@@ -132,7 +146,8 @@ export class LoadControl {
    */
   drops(now: number, timeoutMs: number, kind: LoadKind): boolean {
     const overload = this.#overloadAt(now);
-    if (overload === undefined || timeoutMs > overload.missedMs * MARGIN) return false;
+    const fails = (missedMs: number | undefined): boolean => missedMs !== undefined && timeoutMs <= missedMs * MARGIN;
+    if (!fails(overload?.missedMs) && !fails(this.#streaks.failingMs(kind, now))) return false;
     const linkMs = Math.min(this.#baseMs * TARGET.overBase, timeoutMs / 2);
     const targetMs = Math.max(Math.sqrt(timeoutMs * TARGET.ms), linkMs);
     const limit = this.#rate * targetMs + SPARE_REQUESTS;
@@ -141,7 +156,8 @@ export class LoadControl {
     const largest = Math.max(read, write, fenced, lock * REQUESTS_PER_LOCK);
     if (Math.max(this.requests(), largest) < limit || this.pending[kind] * cost <= largest / 2) return false;
     this.#recent.dropped += cost;
-    overload.activeAt = now;
+    this.#streaks.dropped(kind);
+    if (overload !== undefined) overload.activeAt = now;
     return true;
   }
 
@@ -152,7 +168,8 @@ export class LoadControl {
   }
 
   get #rate(): number {
-    return this.#recent.responses / this.#recent.ms;
+    const { responses, ms } = this.#recent;
+    return ms === 0 ? 0 : responses / ms;
   }
 
   #overloadAt(now: number): Overload | undefined {
@@ -172,7 +189,13 @@ export class LoadControl {
       this.#growth = { at: now, rises: peak.rises + 1, surplus, responseMs, isQueued };
       return isQueued ? peak.isQueued : this.#growth.rises >= RISES.count;
     }
-    if (peak === undefined || surplus < peak.surplus / 2 || now - peak.at > RISES.gap * (peak.responseMs + SAMPLE.ms)) {
+    const isOutdated =
+      peak === undefined ||
+      surplus < peak.surplus / 2 ||
+      // The first responses after an outage are very slow. As a peak, they would hide all later growth.
+      (!isQueued && responseMs < peak.responseMs / 2) ||
+      now - peak.at > RISES.gap * (peak.responseMs + SAMPLE.ms);
+    if (isOutdated) {
       this.#growth = { at: now, rises: 0, surplus: backlog, responseMs, isQueued: false };
       [this.#expired, this.#bestRate] = [0, this.#rate];
     }

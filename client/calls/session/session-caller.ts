@@ -431,7 +431,7 @@ export class SessionCaller implements Caller {
     const now = this.#clock.now();
     const time = eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
       const call = this.#ledger.find(number);
-      if (call?.isLongPoll === false) load.answered(now - call.startedAt);
+      if (call?.isLongPoll === false) load.answered(call, now);
       if (field === FAILURE_FIELD) isExpired = this.#onRefusal(number, readFailure(reader)) || isExpired;
       else if (field === NOTICE_FIELD) this.#onNotice(reader);
       else this.#onResponse(number, field, reader);

@@ -34,6 +34,7 @@ class Waiter extends WheelEntry {
   /** Undefined once the call is admitted or rejected. */
   settle: ((end: End) => void) | undefined;
   readonly startedAt: number;
+  readonly loadKind = 'lock';
 
   constructor(startedAt: number, deadlineAt: number) {
     super();
@@ -117,6 +118,7 @@ export class Admission {
       hasLeft = true;
       load.pending.lock -= 1;
       if (clock.now() >= waiter.deadlineAt) load.missed(waiter, true);
+      else load.succeeded(waiter);
       if (this.#queue.length > 0) this.#advance();
     };
   }

@@ -226,6 +226,22 @@ describe('a client under overload', () => {
     await cluster.advance(10_000);
   });
 
+  it.each(['once', 'put'] as const)(
+    'shortens a queue of constant length in which all %s calls time out',
+    async (name) => {
+      const { cluster, bottleneck, client } = await start();
+      const { requests, call } = OPERATIONS[name];
+      const other = await bottleneck.connect('other');
+      for (let index = 0; index < 0.7 * REQUESTS_PER_SECOND; index += 1)
+        void other.kv.put('backlog', '', { timeout: Infinity });
+      // A call that fails sends one request, so the queue keeps its length.
+      await offer(cluster, 4_000, [REQUESTS_PER_SECOND, (key) => call(client, key)]);
+      const [results] = await offer(cluster, 2_000, [REQUESTS_PER_SECOND, (key) => call(client, key)]);
+      await cluster.advance(1_000);
+      expect(succeeded(results) / 2 / (REQUESTS_PER_SECOND / requests)).toBeGreaterThan(0.7);
+    },
+  );
+
   it('queues surplus requests for one lock outside the session, and keeps their order', async () => {
     const { cluster, bottleneck, client } = await start();
     const tokens: number[] = [];
@@ -282,6 +298,24 @@ describe('a client whose cluster has room', () => {
     await cluster.advance(1_000);
     expect(succeeded(results)).toBe(results.length);
   });
+
+  it.each([false, true])(
+    'stops dropping calls on a link that was slower than their timeout (after a peak: %s)',
+    async (hasPeak) => {
+      const { cluster, bottleneck, client } = await start();
+      const call = (key: string) => OPERATIONS.put.call(client, key);
+      await offer(cluster, 200, [100, call]);
+      await offer(cluster, 2_000, [hasPeak ? 3_000 : 300, call]);
+      for (const latencyMs of [250, 600, 300, 550, 700, 700, 700, 350, 600, 300]) {
+        bottleneck.latencyMs = latencyMs;
+        await offer(cluster, 600, [300, call]);
+      }
+      await offer(cluster, 1_000, [300, call]);
+      const [results] = await offer(cluster, 2_000, [300, call]);
+      await cluster.advance(1_000);
+      expect(succeeded(results)).toBe(results.length);
+    },
+  );
 
   it('drops no call after an election', async () => {
     const { cluster, client } = await start(3);
