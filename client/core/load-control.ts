@@ -3,7 +3,7 @@
  *
  * The evidence of an overload is the client's own backlog. A slower link, a stall, an outage or a burst raises the
  * backlog in one step. Only a load above the capacity raises it again and again while responses arrive. Other clients can
- * also keep the cluster's queue long without making it longer, so calls are dropped as well while all responses are too late.
+ * also keep the cluster's queue long without making it longer, so calls are also dropped during a streak of timeouts.
  * See contributing/adr/0047-load-shedding.md.
  */
 import { type CallTimes, TimeoutStreaks } from './timeout-streaks.ts';
@@ -52,6 +52,16 @@ interface Growth {
   readonly isQueued: boolean;
 }
 
+/** The state of the session at the end of a sample. */
+interface Reading {
+  readonly backlog: number;
+  readonly responseMs: number;
+  /** Whether calls wait in the client. */
+  readonly isQueued: boolean;
+  /** Whether the rate of responses has dropped sharply. */
+  readonly isInterrupted: boolean;
+}
+
 interface Overload {
   /** The responses per millisecond while the backlog grew. */
   readonly capacity: number;
@@ -89,9 +99,9 @@ export class LoadControl {
     this.#streaks.answered(request, now);
   }
 
-  /** Records a call that has received its response in time. */
-  succeeded({ startedAt, deadlineAt, loadKind }: TimedCall): void {
-    if (loadKind !== undefined) this.#streaks.succeeded(loadKind, (deadlineAt - startedAt) / MARGIN);
+  /** Records a call that has ended before its deadline. */
+  succeeded(call: TimedCall): void {
+    if (call.loadKind !== undefined) this.#streaks.succeeded(call.loadKind, call);
   }
 
   /** Records a call that has timed out. That shows nothing if the cluster was silent all the while. */
@@ -114,14 +124,14 @@ export class LoadControl {
     const backlog = this.requests() + this.waitingLocks;
     const isQueued = expired > 0 || backlog > SESSION_WINDOW;
     // A queue in the cluster keeps the responses coming, whereas a stall or a slower link interrupts them.
-    if (!isQueued && responses / ms < this.#rate / 2) this.#growth = undefined;
+    const isInterrupted = !isQueued && responses / ms < this.#rate / 2;
     this.#expired += expired;
     recent.ms = (recent.ms + ms) * SAMPLE.decay;
     recent.responses = (recent.responses + responses) * SAMPLE.decay;
     recent.dropped *= SAMPLE.decay;
     this.#baseMs = Math.min(this.#baseMs, responseMs);
     const overload = this.#overloadAt(now);
-    if (this.#grows(now, backlog, responseMs, isQueued)) {
+    if (this.#grows(now, { backlog, responseMs, isQueued, isInterrupted })) {
       const waitMs = Math.min(backlog / this.#bestRate, responseMs * WAIT_RESPONSES_MAX);
       const missedMs = Math.max(waitMs, overload?.missedMs ?? 0);
       this.#overload = {
@@ -131,7 +141,7 @@ export class LoadControl {
         calmMs: 0,
       };
     } else if (overload !== undefined && responseMs <= overload.missedMs) {
-      // Slower responses bring the end no closer: the dropped calls would fail, and would make the queue longer.
+      // `calmMs` stands still while responses are slower than the missed timeout, because the dropped calls would fail.
       const { capacity } = overload;
       const isExceeded = this.#rate + recent.dropped / recent.ms > capacity * MARGIN;
       const isStarved = this.#rate < capacity * END.share;
@@ -146,6 +156,7 @@ export class LoadControl {
    */
   drops(now: number, timeoutMs: number, kind: LoadKind): boolean {
     const overload = this.#overloadAt(now);
+    if (this.requests() === 0) this.#streaks.idle(now);
     const fails = (missedMs: number | undefined): boolean => missedMs !== undefined && timeoutMs <= missedMs * MARGIN;
     if (!fails(overload?.missedMs) && !fails(this.#streaks.failingMs(kind, now))) return false;
     const linkMs = Math.min(this.#baseMs * TARGET.overBase, timeoutMs / 2);
@@ -180,19 +191,20 @@ export class LoadControl {
   }
 
   /** Returns whether this sample shows a growing queue. */
-  #grows(now: number, backlog: number, responseMs: number, isQueued: boolean): boolean {
+  #grows(now: number, { backlog, responseMs, isQueued, isInterrupted }: Reading): boolean {
     const peak = this.#growth;
     this.#bestRate = Math.max(this.#bestRate, this.#rate);
     const surplus = backlog + this.#expired;
     // A backlog that neither waits in the client nor delays the responses only shows a rising load.
     if (peak !== undefined && surplus > peak.surplus * MARGIN && (isQueued || responseMs > peak.responseMs * MARGIN)) {
-      this.#growth = { at: now, rises: peak.rises + 1, surplus, responseMs, isQueued };
-      return isQueued ? peak.isQueued : this.#growth.rises >= RISES.count;
+      // An interrupted sample adds no rise. It does not reset `rises` either, because a shared queue also has gaps.
+      this.#growth = { at: now, rises: isInterrupted ? peak.rises : peak.rises + 1, surplus, responseMs, isQueued };
+      return isQueued ? peak.isQueued : !isInterrupted && this.#growth.rises >= RISES.count;
     }
     const isOutdated =
       peak === undefined ||
       surplus < peak.surplus / 2 ||
-      // The first responses after an outage are very slow. As a peak, they would hide all later growth.
+      // A peak from the very slow responses after an outage is replaced, or it would hide all later growth.
       (!isQueued && responseMs < peak.responseMs / 2) ||
       now - peak.at > RISES.gap * (peak.responseMs + SAMPLE.ms);
     if (isOutdated) {

@@ -1,20 +1,22 @@
 import { expect, it } from 'vitest';
 import { TimeoutStreaks } from '../../../client/core/timeout-streaks.ts';
 
-/** Every 10 ms until `untilMs`, a write times out and an earlier write gets its response after `responseMs`. */
-function fail(untilMs: number, { timeout = 500, responseMs = 600, hasReads = false } = {}) {
+const call = (timeout: number, deadlineAt = timeout) => ({ startedAt: deadlineAt - timeout, deadlineAt });
+
+/** Every 10 ms until `untilMs`, a write times out. Every `everyMs`, an earlier write gets its response after `responseMs`. */
+function fail(untilMs: number, { timeout = 500, responseMs = 600, everyMs = 10, hasReads = false } = {}) {
   const streaks = new TimeoutStreaks<string>();
   for (let now = 0; now <= untilMs; now += 10) {
-    streaks.answered({ startedAt: now - responseMs, deadlineAt: now - responseMs + timeout }, now);
-    streaks.missed('write', { startedAt: now - timeout, deadlineAt: now });
-    if (hasReads) streaks.succeeded('read', 5_000);
+    if (now % everyMs === 0) streaks.answered(call(timeout, now - responseMs + timeout), now);
+    streaks.missed('write', call(timeout, now));
+    if (hasReads) streaks.succeeded('read', call(5_000));
   }
   return streaks;
 }
 
 it.each([
-  [100, 500],
-  [2_000, 2_000],
+  [100, 1_000],
+  [2_000, 4_000],
 ])('a streak with a timeout of %i ms counts after %i ms, and only for its kind', (timeout, ms) => {
   const options = { timeout, responseMs: 3_000 };
   expect(fail(ms - 10, options).failingMs('write', ms - 10)).toBeUndefined();
@@ -22,8 +24,11 @@ it.each([
   expect(fail(ms, options).failingMs('read', ms)).toBeUndefined();
 });
 
-it('timeouts are no streak if the cluster responds to other requests in time, and not to these', () => {
-  expect(fail(2_000, { responseMs: 1 }).failingMs('write', 2_000)).toBeUndefined();
+it.each([
+  ['no response is late', { responseMs: 1 }],
+  ['the late responses arrive in bursts, as in a series of stalls', { everyMs: 400 }],
+])('timeouts are no streak if %s', (_, options) => {
+  expect(fail(2_000, options).failingMs('write', 2_000)).toBeUndefined();
 });
 
 it.each([
@@ -32,7 +37,7 @@ it.each([
   ['read', 500, 500],
 ])('after a successful %s with a timeout of %i ms, the failing timeout is %s', (kind, timeout, failingMs) => {
   const streaks = fail(1_000);
-  streaks.succeeded(kind, timeout);
+  streaks.succeeded(kind, call(timeout));
   expect(streaks.failingMs('write', 1_000)).toBe(failingMs);
 });
 
@@ -46,9 +51,28 @@ it('a streak counts only if most calls time out or are dropped', () => {
 it.each([
   [600, 500],
   [400, undefined],
-])('without further timeouts, responses after %i ms leave the failing timeout %s', (responseMs, failingMs) => {
-  const streaks = fail(1_000);
-  for (let now = 1_100; now <= 2_000; now += 100)
-    streaks.answered({ startedAt: now - responseMs, deadlineAt: Infinity }, now);
-  expect(streaks.failingMs('write', 2_000)).toBe(failingMs);
+])(
+  'while only shorter timeouts are missed, responses after %i ms leave the failing timeout %s',
+  (responseMs, failingMs) => {
+    const streaks = fail(1_000);
+    for (let now = 1_100; now <= 1_600; now += 100) {
+      streaks.answered(call(20, now - responseMs + 20), now);
+      streaks.missed('write', call(20, now));
+    }
+    expect(streaks.failingMs('write', 1_600)).toBe(failingMs);
+  },
+);
+
+it('one missed long timeout does not take over the streak of a short timeout', () => {
+  const streaks = fail(5_000, { timeout: 20, responseMs: 30 });
+  streaks.missed('write', call(2_000, 5_000));
+  expect(streaks.failingMs('write', 5_000)).toBeUndefined();
+});
+
+it('a pause in the calls ends a streak before its timeout has passed', () => {
+  const streaks = fail(10_000, { timeout: 5_000, responseMs: 6_000 });
+  streaks.idle(10_010);
+  expect(streaks.failingMs('write', 10_010)).toBe(5_000);
+  streaks.idle(11_000);
+  expect(streaks.failingMs('write', 11_000)).toBeUndefined();
 });
