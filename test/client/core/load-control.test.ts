@@ -25,7 +25,7 @@ function resume({ load, now }: { load: LoadControl; now: number }, samples: Samp
 }
 
 const repeat = (length: number, sample: Sample) => Array.from({ length }, () => sample);
-const GROWTH = [200, 400, 600, 800].map((backlog) => ({ backlog }));
+const GROWTH: Sample[] = [200, 400, 600, 800].map((backlog) => ({ backlog }));
 
 it('a growing backlog drops only calls of its own kind that would time out behind it, and only while it is recent', () => {
   const { load, now } = play(...GROWTH);
