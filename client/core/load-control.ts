@@ -6,7 +6,7 @@
  * also keep the cluster's queue long without making it longer, so calls are also dropped during a streak of timeouts.
  * See contributing/adr/0047-load-shedding.md.
  */
-import { type CallTimes, TimeoutStreaks } from './timeout-streaks.ts';
+import { type CallTimes, MARGIN, TimeoutStreaks } from './timeout-streaks.ts';
 
 /** A sample covers at least this time and this many responses. In the rates, older samples fade by `decay`. */
 const SAMPLE = { ms: 50, responses: 8, decay: 0.75 } as const;
@@ -14,8 +14,6 @@ const SAMPLE = { ms: 50, responses: 8, decay: 0.75 } as const;
 const IDLE_SAMPLE_MS = 1_000;
 /** The estimate of the wait behind the backlog is at most this many measured response times. */
 const WAIT_RESPONSES_MAX = 4;
-/** Two measurements differ if one is this many times the other. */
-const MARGIN = 1.125;
 /**
  * This many samples with a new peak show a queue, if each follows the last within `gap` response times. Two are
  * enough if calls wait in the client during both.
@@ -131,6 +129,7 @@ export class LoadControl {
     recent.dropped *= SAMPLE.decay;
     this.#baseMs = Math.min(this.#baseMs, responseMs);
     const overload = this.#overloadAt(now);
+    if (overload !== undefined) this.#streaks.overloaded(now);
     if (this.#grows(now, { backlog, responseMs, isQueued, isInterrupted })) {
       const waitMs = Math.min(backlog / this.#bestRate, responseMs * WAIT_RESPONSES_MAX);
       const missedMs = Math.max(waitMs, overload?.missedMs ?? 0);
@@ -157,8 +156,8 @@ export class LoadControl {
   drops(now: number, timeoutMs: number, kind: LoadKind): boolean {
     const overload = this.#overloadAt(now);
     if (this.requests() === 0) this.#streaks.idle(now);
-    const fails = (missedMs: number | undefined): boolean => missedMs !== undefined && timeoutMs <= missedMs * MARGIN;
-    if (!fails(overload?.missedMs) && !fails(this.#streaks.failingMs(kind, now))) return false;
+    const missedMs = Math.max(overload?.missedMs ?? 0, this.#streaks.failingMs(kind, now) ?? 0);
+    if (missedMs === 0 || timeoutMs > missedMs * MARGIN) return false;
     const linkMs = Math.min(this.#baseMs * TARGET.overBase, timeoutMs / 2);
     const targetMs = Math.max(Math.sqrt(timeoutMs * TARGET.ms), linkMs);
     const limit = this.#rate * targetMs + SPARE_REQUESTS;

@@ -1,16 +1,25 @@
 /**
- * Detects that all calls of one kind time out, although the cluster responds to them. While that lasts, a dropped call would
- * have failed anyway, whatever delays the responses.
+ * Detects that all calls of one kind time out, although the cluster responds to them. The cause is a long queue or a slow
+ * link. Dropping calls shortens the queue, but it delays the recovery from a slow link by one response time.
  */
 
 /** The span of a streak is the timeout of its calls, but at least this time. Jitter often causes shorter streaks. */
 const SPAN_MS_MIN = 500;
-/** A streak counts after `counts` spans. Until then, a gap of `pause` spans between late responses ends it. */
-const SPANS = { counts: 2, pause: 0.5 } as const;
+/** Durations, in spans. */
+const SPANS = {
+  /** A streak counts after this time if its cause is probably a queue. */
+  short: 1,
+  /** A streak counts after this time whatever its cause. */
+  long: 20,
+  /** Until a streak has lasted for `short`, this gap between late responses ends it. */
+  pause: 0.5,
+  /** A streak that begins within this time after an overload probably continues that overload. */
+  relapse: 10,
+} as const;
 /** A streak needs this many failed calls per successful call with a longer timeout. Dropping a minority shortens no queue. */
 const FAILURES_PER_SUCCESS = 3;
-/** Two timeouts differ if one is this many times the other. */
-const MARGIN = 1.125;
+/** Two measurements differ if one is this many times the other. */
+export const MARGIN = 1.125;
 
 export interface CallTimes {
   readonly startedAt: number;
@@ -34,12 +43,15 @@ export class TimeoutStreaks<Kind> {
   readonly #streaks = new Map<Kind, Streak>();
   /** When a response last arrived after the deadline of its request. */
   #lateAt = -Infinity;
+  /** The shortest timeout with which a call of each kind has succeeded. */
+  readonly #provenMs = new Map<Kind, number>();
+  #overloadedAt = -Infinity;
 
   /** Records the response to any request, even if the request has timed out. */
   answered({ startedAt, deadlineAt }: CallTimes, now: number): void {
     for (const [kind, streak] of this.#streaks) {
       // A series of stalls also causes late responses, but with pauses between them.
-      const isInterrupted = !isLong(streak) && now - this.#lateAt > spanOf(streak) * SPANS.pause;
+      const isInterrupted = !hasLasted(streak, SPANS.short) && now - this.#lateAt > spanOf(streak) * SPANS.pause;
       if (isInterrupted || !isCurrent(streak, now)) this.#streaks.delete(kind);
       else if (now - startedAt > streak.timeoutMs) streak.confirmedAt = now;
     }
@@ -74,21 +86,32 @@ export class TimeoutStreaks<Kind> {
 
   /** Records a successful call. It ends the streak of its kind, unless the streak has a shorter timeout. */
   succeeded(kind: Kind, { startedAt, deadlineAt }: CallTimes): void {
+    const timeoutMs = deadlineAt - startedAt;
+    if (timeoutMs < (this.#provenMs.get(kind) ?? Infinity)) this.#provenMs.set(kind, timeoutMs);
     for (const [failingKind, streak] of this.#streaks) {
-      if (deadlineAt - startedAt > streak.timeoutMs * MARGIN) streak.successes += 1;
+      if (timeoutMs > streak.timeoutMs * MARGIN) streak.successes += 1;
       else if (failingKind === kind) this.#streaks.delete(kind);
     }
   }
 
+  /** Records that the client is overloaded. */
+  overloaded(now: number): void {
+    this.#overloadedAt = now;
+  }
+
   /** Records that no request is in flight. After a pause in the calls, the cause of the timeouts may be gone. */
   idle(now: number): void {
-    if (now - this.#lateAt > SPAN_MS_MIN * SPANS.pause) this.#streaks.clear();
+    if (this.#streaks.size > 0 && now - this.#lateAt > SPAN_MS_MIN * SPANS.pause) this.#streaks.clear();
   }
 
   /** Returns the timeout with which all calls of `kind` fail, if their streak is long and they are most of all calls. */
   failingMs(kind: Kind, now: number): number | undefined {
     const streak = this.#streaks.get(kind);
-    if (streak === undefined || !isCurrent(streak, now) || !isLong(streak)) return undefined;
+    if (streak === undefined || !isCurrent(streak, now)) return undefined;
+    // If such calls have succeeded before, the client would have seen a new queue grow.
+    const hasSucceeded = (this.#provenMs.get(kind) ?? Infinity) <= streak.timeoutMs * MARGIN;
+    const isRelapse = streak.firstMissAt - this.#overloadedAt < spanOf(streak) * SPANS.relapse;
+    if (!hasLasted(streak, hasSucceeded && !isRelapse ? SPANS.long : SPANS.short)) return undefined;
     return streak.failures > streak.successes * FAILURES_PER_SUCCESS ? streak.timeoutMs : undefined;
   }
 }
@@ -97,8 +120,8 @@ function spanOf({ timeoutMs }: Streak): number {
   return Math.max(timeoutMs, SPAN_MS_MIN);
 }
 
-function isLong(streak: Streak): boolean {
-  return streak.lastMissAt - streak.firstMissAt >= spanOf(streak) * SPANS.counts;
+function hasLasted(streak: Streak, spans: number): boolean {
+  return streak.lastMissAt - streak.firstMissAt >= spanOf(streak) * spans;
 }
 
 function isCurrent(streak: Streak, now: number): boolean {

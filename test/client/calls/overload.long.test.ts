@@ -299,23 +299,52 @@ describe('a client whose cluster has room', () => {
     expect(succeeded(results)).toBe(results.length);
   });
 
-  it.each([false, true])(
-    'stops dropping calls on a link that was slower than their timeout (after a peak: %s)',
-    async (hasPeak) => {
-      const { cluster, bottleneck, client } = await start();
-      const call = (key: string) => OPERATIONS.put.call(client, key);
-      await offer(cluster, 200, [100, call]);
-      await offer(cluster, 2_000, [hasPeak ? 3_000 : 300, call]);
-      for (const latencyMs of [250, 600, 300, 550, 700, 700, 700, 350, 600, 300]) {
-        bottleneck.latencyMs = latencyMs;
-        await offer(cluster, 600, [300, call]);
-      }
-      await offer(cluster, 1_000, [300, call]);
-      const [results] = await offer(cluster, 2_000, [300, call]);
-      await cluster.advance(1_000);
-      expect(succeeded(results)).toBe(results.length);
-    },
-  );
+  it.each([
+    ['put', [900, 300]],
+    ['put', [600, 600, 600, 450]],
+    ['lock', [900, 300]],
+    ['once', [450, 450, 100]],
+  ] as const)('drops no %s call on a link whose latency cycles through %j ms', async (name, latenciesMs) => {
+    const { cluster, bottleneck, client } = await start();
+    const call = (key: string) => OPERATIONS[name].call(client, key);
+    await offer(cluster, 500, [200, call]);
+    for (const latencyMs of [...latenciesMs, ...latenciesMs]) {
+      bottleneck.latencyMs = latencyMs;
+      await offer(cluster, 1_500, [200, call]);
+    }
+    await cluster.advance(2_000);
+    expect(client.stats().dropped).toBe(0);
+  });
+
+  it.each([
+    ['from the start', 0, 2_000],
+    ['after a peak', 3_000, 6_000],
+    ['for a long time', 300, 12_000],
+  ])('stops dropping calls on a link that was slower than their timeout %s', async (_, firstRate, slowMs) => {
+    const { cluster, bottleneck, client } = await start();
+    const call = (key: string) => OPERATIONS.put.call(client, key);
+    await offer(cluster, 2_000, [firstRate, call]);
+    bottleneck.latencyMs = 700;
+    await offer(cluster, slowMs, [300, call]);
+    expect(client.stats().dropped).toBeGreaterThan(0);
+    bottleneck.latencyMs = 300;
+    await offer(cluster, 2_500, [300, call]);
+    const [results] = await offer(cluster, 2_000, [300, call]);
+    await cluster.advance(1_000);
+    expect(succeeded(results)).toBe(results.length);
+  });
+
+  it('accepts a batch after a pause in the calls, although all earlier calls timed out', async () => {
+    const { cluster, bottleneck, client } = await start();
+    const call = (key: string) => client.kv.put(key, '', { timeout: 5_000 });
+    bottleneck.latencyMs = 5_500;
+    await offer(cluster, 13_000, [20, call]);
+    bottleneck.latencyMs = 2;
+    await cluster.advance(7_000);
+    const [results] = await offer(cluster, TICK_MS, [50_000, call]);
+    await cluster.advance(5_000);
+    expect(succeeded(results)).toBe(results.length);
+  });
 
   it('drops no call after an election', async () => {
     const { cluster, client } = await start(3);

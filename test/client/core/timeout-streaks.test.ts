@@ -4,8 +4,10 @@ import { TimeoutStreaks } from '../../../client/core/timeout-streaks.ts';
 const call = (timeout: number, deadlineAt = timeout) => ({ startedAt: deadlineAt - timeout, deadlineAt });
 
 /** Every 10 ms until `untilMs`, a write times out. Every `everyMs`, an earlier write gets its response after `responseMs`. */
-function fail(untilMs: number, { timeout = 500, responseMs = 600, everyMs = 10, hasReads = false } = {}) {
-  const streaks = new TimeoutStreaks<string>();
+function fail(
+  untilMs: number,
+  { timeout = 500, responseMs = 600, everyMs = 10, hasReads = false, streaks = new TimeoutStreaks<string>() } = {},
+) {
   for (let now = 0; now <= untilMs; now += 10) {
     if (now % everyMs === 0) streaks.answered(call(timeout, now - responseMs + timeout), now);
     streaks.missed('write', call(timeout, now));
@@ -15,14 +17,33 @@ function fail(untilMs: number, { timeout = 500, responseMs = 600, everyMs = 10, 
 }
 
 it.each([
-  [100, 1_000],
-  [2_000, 4_000],
+  [100, 500],
+  [2_000, 2_000],
 ])('a streak with a timeout of %i ms counts after %i ms, and only for its kind', (timeout, ms) => {
   const options = { timeout, responseMs: 3_000 };
   expect(fail(ms - 10, options).failingMs('write', ms - 10)).toBeUndefined();
   expect(fail(ms, options).failingMs('write', ms)).toBe(timeout);
   expect(fail(ms, options).failingMs('read', ms)).toBeUndefined();
 });
+
+it.each([
+  { kind: 'write', timeout: 500, overloadedAt: -Infinity, countsAfterMs: 10_000 },
+  { kind: 'write', timeout: 100, overloadedAt: -5_000, countsAfterMs: 10_000 },
+  { kind: 'write', timeout: 500, overloadedAt: -4_990, countsAfterMs: 500 },
+  { kind: 'write', timeout: 5_000, overloadedAt: -Infinity, countsAfterMs: 500 },
+  { kind: 'read', timeout: 500, overloadedAt: -Infinity, countsAfterMs: 500 },
+])(
+  'after a successful $kind with a timeout of $timeout ms and an overload at $overloadedAt, a streak counts after $countsAfterMs ms',
+  ({ kind, timeout, overloadedAt, countsAfterMs }) => {
+    const failingMs = (untilMs: number) => {
+      const streaks = new TimeoutStreaks<string>();
+      streaks.succeeded(kind, call(timeout));
+      streaks.overloaded(overloadedAt);
+      return fail(untilMs, { streaks }).failingMs('write', untilMs);
+    };
+    expect([failingMs(countsAfterMs - 10), failingMs(countsAfterMs)]).toEqual([undefined, 500]);
+  },
+);
 
 it.each([
   ['no response is late', { responseMs: 1 }],
