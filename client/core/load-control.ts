@@ -78,9 +78,11 @@ export class LoadControl {
   waitingLocks = 0;
   /** Returns the number of the session's unanswered requests. */
   requests = (): number => 0;
-  #sample = { startedAt: -Infinity, responses: 0, totalMs: 0, expired: 0 };
+  #sample = { startedAt: -Infinity, responses: 0, totalMs: 0, expired: 0, busyMs: 0 };
   /** Fading sums of the samples. */
-  #recent = { ms: 0, responses: 0, dropped: 0 };
+  #recent = { ms: 0, busyMs: 0, responses: 0, dropped: 0 };
+  /** The start of the time with requests in flight that `busyMs` does not include yet. */
+  #busySince = -Infinity;
   #growth: Growth | undefined;
   #expired = 0;
   /** The highest rate of responses, per millisecond, since the backlog began to grow. */
@@ -97,7 +99,7 @@ export class LoadControl {
     this.#streaks.answered(request, now);
   }
 
-  /** Records a call that has ended before its deadline. */
+  /** Records a request that has succeeded, or a lock call that has ended before its deadline. */
   succeeded(call: TimedCall): void {
     if (call.loadKind !== undefined) this.#streaks.succeeded(call.loadKind, call);
   }
@@ -113,9 +115,11 @@ export class LoadControl {
 
   /** Called after a batch of responses. */
   responded(now: number): void {
-    const { startedAt, responses, totalMs, expired } = this.#sample;
+    this.#sample.busyMs += now - this.#busySince;
+    this.#busySince = now;
+    const { startedAt, responses, totalMs, expired, busyMs } = this.#sample;
     if (now - startedAt < SAMPLE.ms || responses < SAMPLE.responses) return;
-    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0 };
+    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0, busyMs: 0 };
     const responseMs = totalMs / responses;
     const recent = this.#recent;
     const ms = Math.min(now - startedAt, Math.max(totalMs, IDLE_SAMPLE_MS));
@@ -125,6 +129,7 @@ export class LoadControl {
     const isInterrupted = !isQueued && responses / ms < this.#rate / 2;
     this.#expired += expired;
     recent.ms = (recent.ms + ms) * SAMPLE.decay;
+    recent.busyMs = (recent.busyMs + Math.min(ms, busyMs)) * SAMPLE.decay;
     recent.responses = (recent.responses + responses) * SAMPLE.decay;
     recent.dropped *= SAMPLE.decay;
     this.#baseMs = Math.min(this.#baseMs, responseMs);
@@ -140,9 +145,11 @@ export class LoadControl {
         calmMs: 0,
       };
     } else if (overload !== undefined && responseMs <= overload.missedMs) {
-      // `calmMs` stands still while responses are slower than the missed timeout, because the dropped calls would fail.
+      // `calmMs` stands still while responses are slower than the missed timeout, because more calls would fail too.
       const { capacity } = overload;
-      const isExceeded = this.#rate + recent.dropped / recent.ms > capacity * MARGIN;
+      // Idle periods just before the overload make `capacity` too low. A higher rate during bursts shows that.
+      const busyRate = recent.responses / recent.busyMs;
+      const isExceeded = this.#rate + recent.dropped / recent.ms > Math.max(capacity, busyRate) * MARGIN;
       const isStarved = this.#rate < capacity * END.share;
       overload.calmMs = isExceeded && !isStarved ? 0 : overload.calmMs + ms;
       if (isStarved && overload.calmMs > END.ms) this.#baseMs = responseMs;
@@ -155,7 +162,10 @@ export class LoadControl {
    */
   drops(now: number, timeoutMs: number, kind: LoadKind): boolean {
     const overload = this.#overloadAt(now);
-    if (this.requests() === 0) this.#streaks.idle(now);
+    if (this.requests() === 0) {
+      this.#busySince = now;
+      this.#streaks.idle(now);
+    }
     const missedMs = Math.max(overload?.missedMs ?? 0, this.#streaks.failingMs(kind, now) ?? 0);
     if (missedMs === 0 || timeoutMs > missedMs * MARGIN) return false;
     const linkMs = Math.min(this.#baseMs * TARGET.overBase, timeoutMs / 2);
@@ -173,7 +183,7 @@ export class LoadControl {
 
   /** Called when the member or the leader has changed. An overload continues, because its load is still there. */
   reset(now: number): void {
-    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0 };
+    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0, busyMs: 0 };
     this.#growth = undefined;
   }
 

@@ -104,7 +104,7 @@ export class TimeoutStreaks<Kind> {
     if (this.#streaks.size > 0 && now - this.#lateAt > SPAN_MS_MIN * SPANS.pause) this.#streaks.clear();
   }
 
-  /** Returns the timeout with which all calls of `kind` fail, if their streak is long and they are most of all calls. */
+  /** Returns the timeout with which all calls of `kind` fail, if their streak has lasted long enough to count. */
   failingMs(kind: Kind, now: number): number | undefined {
     const streak = this.#streaks.get(kind);
     if (streak === undefined || !isCurrent(streak, now)) return undefined;

@@ -334,6 +334,25 @@ describe('a client whose cluster has room', () => {
     expect(succeeded(results)).toBe(results.length);
   });
 
+  it.each([2.5, 4])('accepts all bursts after a peak of %d times the capacity that followed bursts', async (peak) => {
+    const { cluster, client } = await start();
+    const call = (key: string) => OPERATIONS.put.call(client, key);
+    const bursts = async (count: number, size: number, pauseMs: number) => {
+      const results: Result[] = [];
+      for (let burst = 0; burst < count; burst += 1) {
+        results.push(...(await offer(cluster, 100, [size * 10, call]))[0]);
+        await advanceExactly(cluster, pauseMs);
+      }
+      return results;
+    };
+    await bursts(3, 180, 900);
+    await offer(cluster, 2_500, [peak * REQUESTS_PER_SECOND, call]);
+    await bursts(10, 360, 400);
+    const results = await bursts(4, 360, 400);
+    await cluster.advance(1_000);
+    expect(succeeded(results)).toBe(results.length);
+  });
+
   it('accepts a batch after a pause in the calls, although all earlier calls timed out', async () => {
     const { cluster, bottleneck, client } = await start();
     const call = (key: string) => client.kv.put(key, '', { timeout: 5_000 });
