@@ -49,7 +49,7 @@ describe('requests to an in-memory test cluster', () => {
     expect(batch.value).toHaveProperty('events.length', 6);
   });
 
-  it('take the same virtual time in every run, even with large values', async () => {
+  it('take the same virtual time in every run, even with large values', { tags: 'expensive' }, async () => {
     const run = async () => {
       const cluster = await start();
       const client = await cluster.connect('a');

@@ -132,15 +132,17 @@ for (const release of RELEASES.slice(1)) {
       { archive: 'three-classic', members: 3 },
     ];
 
-    it.for(archives)(
-      'the data directory $archive opens with all data, and the state of its recipes is readable',
-      async ({ archive, members }) => {
-        const specs = await unpackMembers(archive, members, root, release);
-        await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
-        for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
-        await checkSample(release, endpointsOf(specs), 'read');
-      },
-    );
+    for (const { archive, members } of archives)
+      it(
+        `the data directory ${archive} opens with all data, and the state of its recipes is readable`,
+        expensiveIf(members > 1),
+        async () => {
+          const specs = await unpackMembers(archive, members, root, release);
+          await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
+          for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
+          await checkSample(release, endpointsOf(specs), 'read');
+        },
+      );
 
     it.for(ifRecorded('forced'))('the %s cluster opens with all data, and continues its tokens', async (archive) => {
       const [spec] = (await unpackMembers(archive, 1, root, release)) as [MemberSpec];

@@ -6,7 +6,7 @@ import { serveMember } from '../../server/rpc/served-member.ts';
 import { RunningCommand } from '../running-command.ts';
 
 describe.concurrent('a command with an outage grace', { timeout: 90_000 }, () => {
-  it('ends with the grace, even if the loss of its lock is not reported', async ({ expect }) => {
+  it('ends with the grace, even if the loss of its lock is not reported', { tags: 'expensive' }, async ({ expect }) => {
     const expiresAt = performance.now() + 4_000;
     const lock = {
       signal: new AbortController().signal,

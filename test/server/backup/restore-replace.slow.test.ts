@@ -94,13 +94,15 @@ describe('quorate restore --replace', () => {
     expect(lstatSync(link).isSymbolicLink()).toBe(true);
   });
 
-  it('does not overwrite its safety copy of the original data when it runs several times in a row', async () => {
+  it('does not overwrite its safety copy of the original data when it runs several times in a row', {
+    tags: 'expensive',
+  }, async () => {
     const data = oldData('repeated');
     for (const _ of [1, 2, 3]) expect((await replace(backup, data)).out).toContain('data.before-restore');
     expect([await valueIn(data), await valueIn(`${data}.before-restore`)]).toEqual(['saved', 'old']);
   });
 
-  it('ignores temporary files that a crash has left, as a start does', async () => {
+  it('ignores temporary files that a crash has left, as a start does', { tags: 'expensive' }, async () => {
     const data = oldData('leftovers');
     const current = relative(data, fileIn(data, /CURRENT$/));
     for (const name of ['identity.json', 'revision-times', current, 'raft-log/next', 'raft-log/synced'])

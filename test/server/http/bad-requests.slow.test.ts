@@ -12,6 +12,7 @@ import { createConfig } from '../../../server/config/config.ts';
 import { encodeHeaders } from '../../../server/rpc/http2/hpack-encoder.ts';
 import { startServer } from '../../../server/server.ts';
 import { Authority } from '../../harness/certificates.ts';
+import { expensiveIf } from '../../harness/tags.ts';
 import { type Fields, GRPC, requestFrame } from '../rpc/grpc/raw-calls.ts';
 import { frame, headersFrame, number32, PREFACE } from '../rpc/http2/loopback.ts';
 import { serveMember } from '../rpc/served-member.ts';
@@ -174,7 +175,7 @@ describe.each(['builtin', 'grpc-js'])('a member with --grpc-server=%s', (grpcSer
 
   it.each(['resets', 'stalls'])(
     'keeps serving and closes the connection if a client sends a bad request and %s',
-    { timeout: 60_000 },
+    { ...expensiveIf(grpcServer !== 'builtin'), timeout: 60_000 },
     async (ending) => {
       const { url, ports } = await startMember(grpcServer);
       const connections = new Map<string, Socket>();

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { expensiveIf } from '../../harness/tags.ts';
 import type { EngineOp } from '../../../server/storage/engine/engine.ts';
 import type { StoreDisk } from '../../../server/storage/store-disk.ts';
 import {
@@ -33,15 +34,20 @@ function every<T>(count: number, items: readonly T[]): readonly T[] {
 }
 
 describe('a power failure', () => {
-  it('loses no acknowledged write of a single member, at any crash point', async () => {
-    const whole = await powerCutRun(singleMember);
-    expect(whole).toMatchObject({ problems: [], acknowledged: 54 });
-    expect(whole.trims).toBeGreaterThan(10);
-    const points = cutPoints(whole, 'one');
-    console.info(`one member: ${points.length} points`);
-    expect(points.length).toBeGreaterThan(90);
-    expect(await problemsAt(singleMember, points)).toEqual([]);
-  });
+  for (const first of [0, 1, 2])
+    it(
+      `loses no acknowledged write of a single member, at every third crash point from ${first}`,
+      expensiveIf(first > 0),
+      async () => {
+        const whole = await powerCutRun(singleMember);
+        expect(whole).toMatchObject({ problems: [], acknowledged: 54 });
+        expect(whole.trims).toBeGreaterThan(10);
+        const points = cutPoints(whole, 'one');
+        console.info(`one member: ${points.length} points`);
+        expect(points.length).toBeGreaterThan(90);
+        expect(await problemsAt(singleMember, every(3, points.slice(first)))).toEqual([]);
+      },
+    );
 
   it('of one or all of three members loses no acknowledged write, at sampled crash points', {
     tags: 'expensive',

@@ -81,7 +81,9 @@ describe('explore with deploys', () => {
     assert(directory.has('a'), 'not registered');
   };
 
-  it('finds a shutdown that removes the entry of its successor, and repeats it with replay', async () => {
+  it('finds a shutdown that removes the entry of its successor, and repeats it with replay', {
+    tags: 'expensive',
+  }, async () => {
     const options = { ...OPTIONS, seeds: 20, deploys: true };
     const { faults, seed } = await failureOf(options, register(false));
     expect(faults).toMatchObject([{ kind: 'killClient', deploy: 'startFirst' }]);

@@ -68,7 +68,7 @@ describe('explore with outages', () => {
     ['a write after whenHeld', OUTAGES, service('whenHeld', GRACE)],
     ['a fenced write', OUTAGES, service('fence', GRACE)],
     ['a fenced write under all other faults too', ALL_FAULTS, service('fence', GRACE)],
-  ])('passes %s', async (_, options, scenario) => {
+  ])('passes %s', { tags: 'expensive' }, async (_, options, scenario) => {
     const { outages, locksLost, warnings } = await explore(options, scenario);
     expect(warnings).toEqual([]);
     expect(outages).toBeGreaterThan(1);

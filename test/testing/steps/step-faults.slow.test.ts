@@ -95,7 +95,7 @@ describe('explore with faults at steps', () => {
     expect(error.faults).toMatchObject([{ kind: 'pauseClient' }]);
   });
 
-  it('finds work that is marked as done before it is sent', async () => {
+  it('finds work that is marked as done before it is sent', { tags: 'expensive' }, async () => {
     const error = await failureOf({ ...OPTIONS, seeds: 10 }, async (cluster) => {
       let [isMarked, isSent] = [false, false];
       await underLock(cluster, async (_, { track }) => {

@@ -50,7 +50,7 @@ it.each<{ name: string; plan: Partial<Plan>; covers: readonly string[] }>([
     plan: { voters: 3, clients: 1, leaseClients: 4 },
     covers: ['crash', 'lease keepAlive ok', 'leases expired'],
   },
-])('a simulated cluster of $name passes all checks under faults', async ({ plan, covers }) => {
+])('a simulated cluster of $name passes all checks under faults', { tags: 'expensive' }, async ({ plan, covers }) => {
   const missing = new Set(covers);
   const first = firstSeed();
   for (let seed = first; seed < first + RUNS; seed += 1) {

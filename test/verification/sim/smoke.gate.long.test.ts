@@ -50,16 +50,18 @@ async function passedRuns(seeds: readonly number[]): Promise<readonly SeedResult
   return results;
 }
 
-it('the simulated cluster passes all checks with many faults, with many clients, and with SDK recipes such as locks', async () => {
-  const seeds = [2_000_000_013, 2_000_000_016, RECIPE_SEEDS.from, FAILOVER_SEEDS.from + 2, LOCK_DRILL_SEEDS.from + 65];
+it('the simulated cluster passes all checks with many faults, and with SDK recipes such as locks', async () => {
+  const seeds = [2_000_000_013, RECIPE_SEEDS.from, LOCK_DRILL_SEEDS.from + 65];
   expect(await passedRuns(seeds)).toHaveLength(seeds.length);
 });
 
-it('the simulated cluster passes all checks with further seeds of these kinds', { tags: 'expensive' }, async () => {
+it('the simulated cluster passes all checks with further seeds, many clients and failovers', {
+  tags: 'expensive',
+}, async () => {
   const seeds = [
-    ...[24, 809].map((offset) => 2_000_000_000 + offset),
+    ...[16, 24, 809].map((offset) => 2_000_000_000 + offset),
     RECIPE_SEEDS.from + 5_000_000,
-    FAILOVER_SEEDS.from + 11,
+    ...[2, 11].map((offset) => FAILOVER_SEEDS.from + offset),
     ...[98, 103].map((offset) => LOCK_DRILL_SEEDS.from + offset),
   ];
   expect(await passedRuns(seeds)).toHaveLength(seeds.length);

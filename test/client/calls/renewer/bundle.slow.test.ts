@@ -54,7 +54,9 @@ describe.each([
       return stdout;
     };
 
-    it('starts the lease renewal thread from renewer.js, and explains the fix if that file is missing', async () => {
+    it('starts the lease renewal thread from renewer.js, and explains the fix if that file is missing', {
+      tags: 'expensive',
+    }, async () => {
       expect(await message()).toMatch(/^UNAVAILABLE/);
       await rm(join(folder, 'renewer.js'));
       expect(await message()).toMatch(

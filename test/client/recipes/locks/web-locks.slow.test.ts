@@ -247,7 +247,7 @@ describe('client.locks.query', () => {
     expect((await client.locks.query()).held).toEqual([]);
   });
 
-  it('reports omitted names, waiters and holders', async () => {
+  it('reports omitted names, waiters and holders', { tags: 'expensive' }, async () => {
     const { cluster, client } = await startWithClients();
     const requests = { a: 1, b: 102, c: 1_025 };
     for (const [name, count] of Object.entries(requests))

@@ -29,7 +29,9 @@ describe('a queue with several consumers', () => {
     ]);
   });
 
-  it('completes every job although one consumer always throws and the other is busy', async () => {
+  it('completes every job although one consumer always throws and the other is busy', {
+    tags: 'expensive',
+  }, async () => {
     const { cluster, client, other, sleep } = await startWithClients();
     const options = { attempts: 2, backoff: 0 };
     void queueOf(client).process(fail, { ...options, concurrency: 8 });

@@ -128,7 +128,9 @@ describe('a consumer of short jobs', () => {
     expect(started).toEqual(upTo(600));
   });
 
-  it('loses all claimed jobs in a crash, and the next consumer claims none of them ahead', async () => {
+  it('loses all claimed jobs in a crash, and the next consumer claims none of them ahead', {
+    tags: 'expensive',
+  }, async () => {
     const { cluster, client, other, queue, started } = await withBacklog(600);
     void queueOf(client).process(({ value }) => (started.push(value) > LATE_JOB ? never() : undefined));
     await waitFor(cluster, () => started.length > LATE_JOB);

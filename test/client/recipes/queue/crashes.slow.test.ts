@@ -230,18 +230,22 @@ describe('a job that crashes its process', () => {
 });
 
 describe('a consumer that crashes on every job', () => {
-  it.each([1, 8])('causes no dead letter beside a busy one, with concurrency %i', async (concurrency) => {
-    const { cluster, producer, queue, deadIds, crashes, runCrashing } = await start();
-    const busy = Promise.withResolvers<void>();
-    void queueOf(producer).process(() => busy.promise);
-    await cluster.advance(100);
-    for (const id of ['busy', 'a', 'b']) await queue.add(1, { id });
-    await runCrashing(5 * MINUTE, () => 'crash', { concurrency });
-    expect([await deadIds(), crashes.length >= 5]).toEqual([[], true]);
-    busy.resolve();
-    await cluster.advance(MINUTE);
-    expect(await queue.stats()).toMatchObject({ ready: 0, active: 0, delayed: 0, dead: 0 });
-  });
+  it.each([1, 8])(
+    'causes no dead letter beside a busy one, with concurrency %i',
+    { tags: 'expensive' },
+    async (concurrency) => {
+      const { cluster, producer, queue, deadIds, crashes, runCrashing } = await start();
+      const busy = Promise.withResolvers<void>();
+      void queueOf(producer).process(() => busy.promise);
+      await cluster.advance(100);
+      for (const id of ['busy', 'a', 'b']) await queue.add(1, { id });
+      await runCrashing(5 * MINUTE, () => 'crash', { concurrency });
+      expect([await deadIds(), crashes.length >= 5]).toEqual([[], true]);
+      busy.resolve();
+      await cluster.advance(MINUTE);
+      expect(await queue.stats()).toMatchObject({ ready: 0, active: 0, delayed: 0, dead: 0 });
+    },
+  );
 
   it('adds no loss to a prime suspect that lands in one of its slots after the crash', async () => {
     const { cluster, producer, queue, put, stored } = await start();

@@ -156,7 +156,7 @@ describe('a due time', () => {
     expect(lateMs.filter((ms) => ms < 0 || ms > 1_000)).toEqual([]);
   });
 
-  it('adds one job through crashes, stops and leader changes', async () => {
+  it('adds one job through crashes, stops and leader changes', { tags: 'expensive' }, async () => {
     const { cluster, queue, connect, consume, started, advanceTo } = await start({ members: 3 });
     const ids = new Map<string, number>();
     await queue.schedule('acme', { every: 20_000 }, 'a');

@@ -46,7 +46,9 @@ describe('work partitions (shards that client.partitions assigns to workers)', (
     expect([await countCommands(cluster, 120_000), seen.overlaps]).toEqual([0, 0]);
   });
 
-  it('cost at most 5 Raft log entries each to be spread over 32 workers that start together', async () => {
+  it('cost at most 5 Raft log entries each to be spread over 32 workers that start together', {
+    tags: 'expensive',
+  }, async () => {
     const { cluster, other, join, shares } = await openWorkers({ count: 1_024 });
     const start = () => Array.from({ length: 32 }, () => join(other));
     expect(await countCommands(cluster, 3_000, start)).toBeLessThanOrEqual(5 * 1_024);

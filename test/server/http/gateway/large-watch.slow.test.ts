@@ -66,7 +66,7 @@ it('the JSON gateway encodes a large response only as fast as the client reads, 
   expect(Math.max(...written.map(Number))).toBeLessThan(2 * VALUE_BYTES);
 });
 
-it('the JSON gateway sends a large watch response as a single line of JSON', async () => {
+it('the JSON gateway sends a large watch response as a single line of JSON', { tags: 'expensive' }, async () => {
   const counts: number[] = [];
   for await (const line of await linesOf('/v3/watch', CREATE)) if (counts.push(eventsIn(line)) === 2) break;
   expect(counts).toEqual([0, KEYS.length]);

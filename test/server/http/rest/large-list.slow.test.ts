@@ -2,7 +2,9 @@ import { expect, it, vi } from 'vitest';
 import { put } from '../../state/commands.ts';
 import { serveMember } from '../../rpc/served-member.ts';
 
-it('GET /kv/?list loads only the values of the requested page, at the current and at an old revision', async () => {
+it('GET /kv/?list loads only the values of the requested page, at the current and at an old revision', {
+  tags: 'expensive',
+}, async () => {
   const member = await serveMember();
   const keys = Array.from({ length: 9 }, (_, place) => `k${place}`);
   for (const key of keys) await member.kv.put(put(key, 'v'.repeat(1024 * 1024)));

@@ -97,7 +97,9 @@ describe('automatic compaction when space runs low', () => {
     expect(alarmChanges).toBe(0);
   });
 
-  it('does not discard more history than needed while the storage engine is slow to release disk space', async () => {
+  it('does not discard more history than needed while the storage engine is slow to release disk space', {
+    tags: 'expensive',
+  }, async () => {
     await start(1);
     const { node, process: clock } = leader;
     let deadBytes = 0;

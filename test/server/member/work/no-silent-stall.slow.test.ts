@@ -91,7 +91,7 @@ const work = (): void => undefined;
 const fail = failWith('the database is gone');
 
 describe.runIf(requirePeer('quorate'))('every recipe', () => {
-  it('is taken over and reported if it hangs on one instance', async () => {
+  it('is taken over and reported if it hangs on one instance', { tags: 'expensive' }, async () => {
     expect(await outcomesOf(hang, work)).toEqual({
       lock: 'taken over, work-stalled',
       once: 'taken over, work-stalled',
@@ -103,7 +103,7 @@ describe.runIf(requirePeer('quorate'))('every recipe', () => {
     });
   });
 
-  it('is taken over or reported if it throws on one instance', async () => {
+  it('is taken over or reported if it throws on one instance', { tags: 'expensive' }, async () => {
     expect(await outcomesOf(fail, work)).toEqual({
       lock: 'taken over, rejects',
       once: 'taken over, rejects',
@@ -115,7 +115,7 @@ describe.runIf(requirePeer('quorate'))('every recipe', () => {
     });
   });
 
-  it('is reported, or rejects its call, if it throws on both instances', async () => {
+  it('is reported, or rejects its call, if it throws on both instances', { tags: 'expensive' }, async () => {
     expect(await outcomesOf(fail, fail)).toEqual({
       lock: 'rejects',
       once: 'rejects',

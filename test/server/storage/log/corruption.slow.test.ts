@@ -127,7 +127,7 @@ it('a value that contains the frames of its own segment does not make a torn wri
   expect((await contentOf(disk.mount())).entries).toEqual([]);
 });
 
-it('random damage to one file never loses data silently', async () => {
+it('random damage to one file never loses data silently', { tags: 'expensive' }, async () => {
   const outcomes = { refused: 0, harmless: 0 };
   for (let seed = firstSeed(); seed < firstSeed() + runs({ always: 1_000, nightly: 50_000 }); seed += 1) {
     const random = seededRandom(seed);

@@ -22,7 +22,9 @@ const shape: Partial<Plan> = {
 
 const SEEDS = [8, 14, 18];
 
-it('a simulated cluster of two releases raises its cluster version, and a member downgraded after that stops', async () => {
+it('a simulated cluster of two releases raises its cluster version, and a member downgraded after that stops', {
+  tags: 'expensive',
+}, async () => {
   const lines: string[] = [];
   for (const seed of SEEDS) {
     const { violation } = await runPlan({ ...drawPlan(seed), ...shape }, { trace: (line) => lines.push(line) });
@@ -30,4 +32,4 @@ it('a simulated cluster of two releases raises its cluster version, and a member
   }
   expect(lines.filter((line) => line.includes(LEVEL_RAISED)).length).toBeGreaterThan(0);
   expect(lines.filter((line) => line.includes('is too old for')).length).toBeGreaterThan(0);
-}, 60_000);
+});

@@ -48,8 +48,12 @@ describe('partitions', () => {
   );
 
   const throwing = { count: 12, isPartitions: true };
-  it('keep running beside one that throws, which tries other workers', () => checkBrokenItem(throwing, 'throw'));
-  it('leave a worker on which all throw, and return after its repair', () => checkBrokenWorkers(throwing, 'throw'));
+  it('keep running beside one that throws, which tries other workers', { tags: 'expensive' }, () =>
+    checkBrokenItem(throwing, 'throw'),
+  );
+  it('leave a worker on which all throw, and return after its repair', { tags: 'expensive' }, () =>
+    checkBrokenWorkers(throwing, 'throw'),
+  );
   it('work again after an outage of their database', () => checkDatabaseOutage(throwing, 'throw', 40_000));
 
   /** The first partition of the worker `a` hangs there, and works elsewhere. */

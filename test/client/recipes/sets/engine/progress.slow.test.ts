@@ -32,7 +32,9 @@ describe('a new key starts in time', () => {
     expect(['u10', 'u11', 'u12'].filter((key) => !working.has(key))).toEqual([]);
   });
 
-  it('and a deleted one is released, while new failures arrive during every write of failures', async () => {
+  it('and a deleted one is released, while new failures arrive during every write of failures', {
+    tags: 'expensive',
+  }, async () => {
     const { cluster, admin, world, add, startsIn } = await startFleet(400, { workerCount: 1, progressTimeout: 2_000 });
     const failures = Reflect.get(SetWriter.prototype, 'failures');
     vi.spyOn(SetWriter.prototype, 'failures').mockImplementation(async function (this: SetWriter, writes) {

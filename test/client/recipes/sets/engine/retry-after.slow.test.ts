@@ -86,7 +86,7 @@ describe.each([
   });
 });
 
-it('a partition waits an hour instead of forever', async () => {
+it('a partition waits an hour instead of forever', { tags: 'expensive' }, async () => {
   const { startsAt } = await start(waitFor(Infinity), { isPartitions: true });
   expect([await startsAt(59.9 * MINUTE), await startsAt(60.1 * MINUTE)]).toEqual([1, 2]);
 });

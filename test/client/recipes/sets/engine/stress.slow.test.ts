@@ -76,7 +76,9 @@ describe('the workers of a large set visit each item no more often than those of
     expect(await visitsPerItem(800)).toBeLessThan(1.1 * small);
   }
 
-  it('when a worker joins', () => expectLinear(({ join, startsIn }) => startsIn(2_000, () => join('b'))));
+  it('when a worker joins', { tags: 'expensive' }, () =>
+    expectLinear(({ join, startsIn }) => startsIn(2_000, () => join('b'))),
+  );
 
   it('when they return from an outage', { tags: 'expensive' }, () =>
     expectLinear(async ({ cluster, startsIn }) => {
