@@ -6,6 +6,7 @@
  * also keep the cluster's queue long without making it longer, so calls are also dropped during a streak of timeouts.
  * See contributing/adr/0047-load-shedding.md.
  */
+import { Overload } from './overload.ts';
 import { type CallTimes, MARGIN, TimeoutStreaks } from './timeout-streaks.ts';
 
 /** A sample covers at least this time and this many responses. In the rates, older samples fade by `decay`. */
@@ -16,9 +17,11 @@ const IDLE_SAMPLE_MS = 1_000;
 const WAIT_RESPONSES_MAX = 4;
 /**
  * This many samples with a new peak show a queue, if each follows the last within `gap` response times. Two are
- * enough if calls wait in the client during both.
+ * enough if calls wait in the client during both. After `likely` rises, a short streak of timeouts is enough.
  */
-const RISES = { count: 4, gap: 6 } as const;
+const RISES = { count: 4, likely: 3, gap: 6 } as const;
+/** Responses this slow can follow an outage. A lower value would make harmless bursts look like an overload. */
+const OUTAGE_RESPONSE_MS = 250;
 /** The requests that a session has in flight. Further ones wait in the client. */
 export const SESSION_WINDOW = 1_024;
 /** Added to every limit. It lets a small limit grow, so that the clients of a cluster converge on equal shares. */
@@ -29,8 +32,6 @@ const REQUESTS_PER_LOCK = 2;
  * are dropped first. On a slow link, it aims at a multiple of the shortest response time.
  */
 const TARGET = { ms: 25, overBase: 1.5 } as const;
-/** An overload ends `ms` after the load fell below the capacity, or the throughput below `share` of the capacity. */
-const END = { ms: 1_000, share: 1 / 4 } as const;
 
 export type LoadKind = 'read' | 'write' | 'fenced' | 'lock';
 
@@ -60,17 +61,6 @@ interface Reading {
   readonly isInterrupted: boolean;
 }
 
-interface Overload {
-  /** The responses per millisecond while the backlog grew. */
-  readonly capacity: number;
-  /** The longest timeout that a call has missed, or would have missed behind the backlog. */
-  missedMs: number;
-  /** When the backlog last grew, or a call was dropped. */
-  activeAt: number;
-  /** For how long the samples have not confirmed the overload. */
-  calmMs: number;
-}
-
 export class LoadControl {
   /** The calls that wait for their first response. */
   readonly pending: Record<LoadKind, number> = { read: 0, write: 0, fenced: 0, lock: 0 };
@@ -78,11 +68,9 @@ export class LoadControl {
   waitingLocks = 0;
   /** Returns the number of the session's unanswered requests. */
   requests = (): number => 0;
-  #sample = { startedAt: -Infinity, responses: 0, totalMs: 0, expired: 0, busyMs: 0 };
+  #sample = { startedAt: -Infinity, responses: 0, totalMs: 0, expired: 0, dropped: 0 };
   /** Fading sums of the samples. */
-  #recent = { ms: 0, busyMs: 0, responses: 0, dropped: 0 };
-  /** The start of the time with requests in flight that `busyMs` does not include yet. */
-  #busySince = -Infinity;
+  #recent = { ms: 0, responses: 0, dropped: 0 };
   #growth: Growth | undefined;
   #expired = 0;
   /** The highest rate of responses, per millisecond, since the backlog began to grow. */
@@ -109,17 +97,14 @@ export class LoadControl {
     const { startedAt, deadlineAt, loadKind } = call;
     if (!wasSent) this.#sample.expired += 1;
     if (loadKind !== undefined) this.#streaks.missed(loadKind, call);
-    if (this.#overload !== undefined && this.#sample.startedAt >= startedAt)
-      this.#overload.missedMs = Math.max(this.#overload.missedMs, deadlineAt - startedAt);
+    if (this.#sample.startedAt >= startedAt) this.#overload?.missed(deadlineAt - startedAt);
   }
 
   /** Called after a batch of responses. */
   responded(now: number): void {
-    this.#sample.busyMs += now - this.#busySince;
-    this.#busySince = now;
-    const { startedAt, responses, totalMs, expired, busyMs } = this.#sample;
+    const { startedAt, responses, totalMs, expired, dropped } = this.#sample;
     if (now - startedAt < SAMPLE.ms || responses < SAMPLE.responses) return;
-    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0, busyMs: 0 };
+    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0, dropped: 0 };
     const responseMs = totalMs / responses;
     const recent = this.#recent;
     const ms = Math.min(now - startedAt, Math.max(totalMs, IDLE_SAMPLE_MS));
@@ -129,30 +114,26 @@ export class LoadControl {
     const isInterrupted = !isQueued && responses / ms < this.#rate / 2;
     this.#expired += expired;
     recent.ms = (recent.ms + ms) * SAMPLE.decay;
-    recent.busyMs = (recent.busyMs + Math.min(ms, busyMs)) * SAMPLE.decay;
     recent.responses = (recent.responses + responses) * SAMPLE.decay;
-    recent.dropped *= SAMPLE.decay;
+    recent.dropped = (recent.dropped + dropped) * SAMPLE.decay;
     this.#baseMs = Math.min(this.#baseMs, responseMs);
     const overload = this.#overloadAt(now);
-    if (overload !== undefined) this.#streaks.overloaded(now);
+    if (overload !== undefined || (this.#growth?.rises ?? 0) >= RISES.likely) this.#streaks.sawQueue(now);
+    overload?.responded(now, responses);
     if (this.#grows(now, { backlog, responseMs, isQueued, isInterrupted })) {
-      const waitMs = Math.min(backlog / this.#bestRate, responseMs * WAIT_RESPONSES_MAX);
-      const missedMs = Math.max(waitMs, overload?.missedMs ?? 0);
-      this.#overload = {
-        capacity: Math.min(this.#bestRate, overload?.capacity ?? Infinity),
-        missedMs,
-        activeAt: now,
-        calmMs: 0,
-      };
-    } else if (overload !== undefined && responseMs <= overload.missedMs) {
-      // `calmMs` stands still while responses are slower than the missed timeout, because more calls would fail too.
-      const { capacity } = overload;
-      // Idle periods just before the overload make `capacity` too low. A higher rate during bursts shows that.
-      const busyRate = recent.responses / recent.busyMs;
-      const isExceeded = this.#rate + recent.dropped / recent.ms > Math.max(capacity, busyRate) * MARGIN;
-      const isStarved = this.#rate < capacity * END.share;
-      overload.calmMs = isExceeded && !isStarved ? 0 : overload.calmMs + ms;
-      if (isStarved && overload.calmMs > END.ms) this.#baseMs = responseMs;
+      this.#overload ??= new Overload(now);
+      this.#overload.grew(now, this.#bestRate);
+      this.#overload.missed(Math.min(backlog / this.#bestRate, responseMs * WAIT_RESPONSES_MAX));
+    } else if (overload !== undefined) {
+      const load = this.#rate + recent.dropped / recent.ms;
+      const { isLinkSlow } = overload.sampled({
+        ms,
+        responseMs,
+        requests: responses + dropped,
+        rate: this.#rate,
+        load,
+      });
+      if (isLinkSlow) this.#baseMs = responseMs;
     }
   }
 
@@ -163,7 +144,7 @@ export class LoadControl {
   drops(now: number, timeoutMs: number, kind: LoadKind): boolean {
     const overload = this.#overloadAt(now);
     if (this.requests() === 0) {
-      this.#busySince = now;
+      overload?.idle();
       this.#streaks.idle(now);
     }
     const missedMs = Math.max(overload?.missedMs ?? 0, this.#streaks.failingMs(kind, now) ?? 0);
@@ -175,15 +156,15 @@ export class LoadControl {
     const cost = kind === 'lock' ? REQUESTS_PER_LOCK : 1;
     const largest = Math.max(read, write, fenced, lock * REQUESTS_PER_LOCK);
     if (Math.max(this.requests(), largest) < limit || this.pending[kind] * cost <= largest / 2) return false;
-    this.#recent.dropped += cost;
+    this.#sample.dropped += cost;
     this.#streaks.dropped(kind);
-    if (overload !== undefined) overload.activeAt = now;
+    overload?.dropped(now);
     return true;
   }
 
   /** Called when the member or the leader has changed. An overload continues, because its load is still there. */
   reset(now: number): void {
-    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0, busyMs: 0 };
+    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0, dropped: 0 };
     this.#growth = undefined;
   }
 
@@ -193,9 +174,7 @@ export class LoadControl {
   }
 
   #overloadAt(now: number): Overload | undefined {
-    if (this.#overload === undefined) return undefined;
-    const { activeAt, calmMs, missedMs } = this.#overload;
-    if (Math.max(now - activeAt, calmMs) > END.ms + missedMs) this.#overload = undefined;
+    if (this.#overload?.hasEnded(now)) this.#overload = undefined;
     return this.#overload;
   }
 
@@ -214,7 +193,7 @@ export class LoadControl {
       peak === undefined ||
       surplus < peak.surplus / 2 ||
       // A peak from the very slow responses after an outage is replaced, or it would hide all later growth.
-      (!isQueued && responseMs < peak.responseMs / 2) ||
+      (!isQueued && peak.responseMs > OUTAGE_RESPONSE_MS && responseMs < peak.responseMs / 2) ||
       now - peak.at > RISES.gap * (peak.responseMs + SAMPLE.ms);
     if (isOutdated) {
       this.#growth = { at: now, rises: 0, surplus: backlog, responseMs, isQueued: false };

@@ -13,8 +13,8 @@ const SPANS = {
   long: 20,
   /** Until a streak has lasted for `short`, this gap between late responses ends it. */
   pause: 0.5,
-  /** A streak that begins within this time after an overload probably continues that overload. */
-  relapse: 10,
+  /** A streak that begins within this time after `sawQueue` probably has that queue as its cause. */
+  afterQueue: 10,
 } as const;
 /** A streak needs this many failed calls per successful call with a longer timeout. Dropping a minority shortens no queue. */
 const FAILURES_PER_SUCCESS = 3;
@@ -45,7 +45,7 @@ export class TimeoutStreaks<Kind> {
   #lateAt = -Infinity;
   /** The shortest timeout with which a call of each kind has succeeded. */
   readonly #provenMs = new Map<Kind, number>();
-  #overloadedAt = -Infinity;
+  #sawQueueAt = -Infinity;
 
   /** Records the response to any request, even if the request has timed out. */
   answered({ startedAt, deadlineAt }: CallTimes, now: number): void {
@@ -94,9 +94,9 @@ export class TimeoutStreaks<Kind> {
     }
   }
 
-  /** Records that the client is overloaded. */
-  overloaded(now: number): void {
-    this.#overloadedAt = now;
+  /** Records an overload, or a backlog that has almost grown enough to start one. */
+  sawQueue(now: number): void {
+    this.#sawQueueAt = now;
   }
 
   /** Records that no request is in flight. After a pause in the calls, the cause of the timeouts may be gone. */
@@ -110,8 +110,8 @@ export class TimeoutStreaks<Kind> {
     if (streak === undefined || !isCurrent(streak, now)) return undefined;
     // If such calls have succeeded before, the client would have seen a new queue grow.
     const hasSucceeded = (this.#provenMs.get(kind) ?? Infinity) <= streak.timeoutMs * MARGIN;
-    const isRelapse = streak.firstMissAt - this.#overloadedAt < spanOf(streak) * SPANS.relapse;
-    if (!hasLasted(streak, hasSucceeded && !isRelapse ? SPANS.long : SPANS.short)) return undefined;
+    const followsQueue = streak.firstMissAt - this.#sawQueueAt < spanOf(streak) * SPANS.afterQueue;
+    if (!hasLasted(streak, hasSucceeded && !followsQueue ? SPANS.long : SPANS.short)) return undefined;
     return streak.failures > streak.successes * FAILURES_PER_SUCCESS ? streak.timeoutMs : undefined;
   }
 }

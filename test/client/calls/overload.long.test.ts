@@ -334,24 +334,35 @@ describe('a client whose cluster has room', () => {
     expect(succeeded(results)).toBe(results.length);
   });
 
-  it.each([2.5, 4])('accepts all bursts after a peak of %d times the capacity that followed bursts', async (peak) => {
-    const { cluster, client } = await start();
-    const call = (key: string) => OPERATIONS.put.call(client, key);
-    const bursts = async (count: number, size: number, pauseMs: number) => {
-      const results: Result[] = [];
-      for (let burst = 0; burst < count; burst += 1) {
-        results.push(...(await offer(cluster, 100, [size * 10, call]))[0]);
-        await advanceExactly(cluster, pauseMs);
-      }
-      return results;
-    };
-    await bursts(3, 180, 900);
-    await offer(cluster, 2_500, [peak * REQUESTS_PER_SECOND, call]);
-    await bursts(10, 360, 400);
-    const results = await bursts(4, 360, 400);
-    await cluster.advance(1_000);
-    expect(succeeded(results)).toBe(results.length);
-  });
+  it.each([
+    { name: 'put', peak: 4, ratePerSecondInPauses: 0, latencyMs: 0 },
+    { name: 'put', peak: 2.5, ratePerSecondInPauses: 100, latencyMs: 10 },
+    { name: 'lock', peak: 2.5, ratePerSecondInPauses: 50, latencyMs: 10 },
+  ] as const)(
+    'accepts all bursts of $name calls after a peak, with $ratePerSecondInPauses calls per second between them',
+    async ({ name, peak, ratePerSecondInPauses, latencyMs }) => {
+      const { cluster, bottleneck, client } = await start();
+      bottleneck.latencyMs = latencyMs;
+      const { requests } = OPERATIONS[name];
+      const call = (key: string) => OPERATIONS[name].call(client, key);
+      const capacity = REQUESTS_PER_SECOND / requests;
+      const bursts = async (count: number, load: number, pauseMs: number, rateInPauses: number) => {
+        const results: Result[] = [];
+        for (let burst = 0; burst < count; burst += 1) {
+          results.push(...(await offer(cluster, 100, [load * capacity, call]))[0]);
+          await offer(cluster, pauseMs, [rateInPauses, call]);
+        }
+        return results;
+      };
+      // The pauses before the peak lower the first measurement of the capacity.
+      await bursts(3, 1.5, 900, 0);
+      await offer(cluster, 2_500, [peak * capacity, call]);
+      await bursts(10, 3, 400, ratePerSecondInPauses);
+      const results = await bursts(4, 3, 400, ratePerSecondInPauses);
+      await cluster.advance(1_000);
+      expect(succeeded(results)).toBe(results.length);
+    },
+  );
 
   it('accepts a batch after a pause in the calls, although all earlier calls timed out', async () => {
     const { cluster, bottleneck, client } = await start();

@@ -50,6 +50,11 @@ it('the slow responses after an election do not hide a backlog that then grows',
   expect(load.drops(now, 150, 'write')).toBe(true);
 });
 
+it('a second burst is no overload if it stays below the response time of the first', () => {
+  const { load, now } = play({ backlog: 2, ms: 1_500, responseMs: 220 }, { backlog: 100 }, ...GROWTH);
+  expect(load.drops(now, 150, 'write')).toBe(false);
+});
+
 it('a gap in the responses does not hide a backlog that keeps growing', () => {
   const { load, now } = play(...GROWTH.toSpliced(2, 0, { backlog: 500, ms: 150 }));
   expect(load.drops(now, 150, 'write')).toBe(true);

@@ -27,18 +27,18 @@ it.each([
 });
 
 it.each([
-  { kind: 'write', timeout: 500, overloadedAt: -Infinity, countsAfterMs: 10_000 },
-  { kind: 'write', timeout: 100, overloadedAt: -5_000, countsAfterMs: 10_000 },
-  { kind: 'write', timeout: 500, overloadedAt: -4_990, countsAfterMs: 500 },
-  { kind: 'write', timeout: 5_000, overloadedAt: -Infinity, countsAfterMs: 500 },
-  { kind: 'read', timeout: 500, overloadedAt: -Infinity, countsAfterMs: 500 },
+  { kind: 'write', timeout: 500, queueAt: -Infinity, countsAfterMs: 10_000 },
+  { kind: 'write', timeout: 100, queueAt: -5_000, countsAfterMs: 10_000 },
+  { kind: 'write', timeout: 500, queueAt: -4_990, countsAfterMs: 500 },
+  { kind: 'write', timeout: 5_000, queueAt: -Infinity, countsAfterMs: 500 },
+  { kind: 'read', timeout: 500, queueAt: -Infinity, countsAfterMs: 500 },
 ])(
-  'after a successful $kind with a timeout of $timeout ms and an overload at $overloadedAt, a streak counts after $countsAfterMs ms',
-  ({ kind, timeout, overloadedAt, countsAfterMs }) => {
+  'after a successful $kind with a timeout of $timeout ms and a queue at $queueAt, a streak counts after $countsAfterMs ms',
+  ({ kind, timeout, queueAt, countsAfterMs }) => {
     const failingMs = (untilMs: number) => {
       const streaks = new TimeoutStreaks<string>();
       streaks.succeeded(kind, call(timeout));
-      streaks.overloaded(overloadedAt);
+      streaks.sawQueue(queueAt);
       return fail(untilMs, { streaks }).failingMs('write', untilMs);
     };
     expect([failingMs(countsAfterMs - 10), failingMs(countsAfterMs)]).toEqual([undefined, 500]);
