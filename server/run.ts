@@ -39,6 +39,9 @@ export interface HostProcess {
 /** Time limit of a shutdown. It is below the 10 s after which Docker, by default, follows SIGTERM with SIGKILL. */
 export const stopTimeoutMs = 5000;
 
+/** Signals within this time count as one. Under `npm start`, Ctrl-C arrives from the terminal and again from npm. */
+const repeatedSignalMs = 200;
+
 /** Recommended libuv pool size. Fsync, DNS and crypto share the pool, and starve each other with the default of 4. */
 const threadPoolSizeAdvised = 16;
 
@@ -93,16 +96,20 @@ async function runMember(host: HostProcess, logger: Logger, config: ServerConfig
       logger.error('the shutdown timed out: exiting', { timeoutMs });
       ended.resolve('stopForced');
     }, timeoutMs);
-  let isStopping = false;
+  let firstSignalAt: number | undefined;
   host.onSignal((signal) => {
     if (signal === 'SIGHUP' && !host.hasTerminal) {
       // Log rotation tools send SIGHUP to all members at once, which must not stop the cluster.
       logger.warn('ignoring SIGHUP: the log file is not reopened. Rotate it by copying and truncating it', { signal });
       return;
     }
-    logger.info(isStopping ? 'received a second signal: exiting immediately' : 'stopping', { signal });
-    if (isStopping) return ended.resolve('stopForced');
-    isStopping = true;
+    if (firstSignalAt !== undefined) {
+      if (host.clock.now() - firstSignalAt < repeatedSignalMs) return;
+      logger.info('received a second signal: exiting immediately', { signal });
+      return ended.resolve('stopForced');
+    }
+    firstSignalAt = host.clock.now();
+    logger.info('stopping', { signal });
     stopping.abort();
     const timer = startTimeout();
     const stop = async (server: RunningServer): Promise<void> => {

@@ -15,13 +15,14 @@ class FakeProcess implements HostProcess {
   uncaught: (error: unknown) => void = () => undefined;
   timers: { readonly callback: () => void; readonly ms: number }[] = [];
   readonly args: readonly string[];
+  now = 0;
 
   constructor(args: readonly string[] = []) {
     this.args = args;
   }
 
   readonly clock: Clock = {
-    now: () => 0,
+    now: () => this.now,
     wallTime: () => 0,
     defer: (callback) => callback(),
     setTimer: (callback, ms) => {
@@ -159,8 +160,20 @@ describe('signal handling of the server', () => {
     const host = new FakeProcess();
     const ended = run(host, () => Promise.resolve(new FakeServer()));
     host.signal('SIGINT');
+    host.now += 200;
     host.signal('SIGINT');
     expect(await ended).toBe('stopForced');
+  });
+
+  it.each(['SIGINT', 'SIGTERM'])('a %s that npm forwards too stops the member gracefully', async (signal) => {
+    const host = new FakeProcess();
+    const server = new FakeServer();
+    const ended = run(host, () => Promise.resolve(server));
+    host.signal(signal);
+    host.now += 15;
+    host.signal(signal);
+    server.stopped.resolve();
+    expect(await ended).toBe('stopped');
   });
 
   it('SIGTERM forces an exit after five seconds if the shutdown hangs', async () => {
