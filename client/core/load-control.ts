@@ -6,8 +6,9 @@
  * also keep the cluster's queue long without making it longer, so calls are also dropped during a streak of timeouts.
  * See contributing/adr/0047-load-shedding.md.
  */
+import { clearlyExceeds } from './margin.ts';
 import { Overload } from './overload.ts';
-import { type CallTimes, MARGIN, TimeoutStreaks } from './timeout-streaks.ts';
+import { type CallTimes, TimeoutStreaks } from './timeout-streaks.ts';
 
 /** A sample covers at least this time and this many responses. In the rates, older samples fade by `decay`. */
 const SAMPLE = { ms: 50, responses: 8, decay: 0.75 } as const;
@@ -51,6 +52,19 @@ interface Growth {
   readonly isQueued: boolean;
 }
 
+interface Sample {
+  readonly startedAt: number;
+  responses: number;
+  /** The sum of the response times. */
+  totalMs: number;
+  /** The shortest response time. */
+  fastestMs: number;
+  /** The calls that have timed out without being sent. */
+  expired: number;
+  /** The requests that the dropped calls would have made. */
+  dropped: number;
+}
+
 /** The state of the session at the end of a sample. */
 interface Reading {
   readonly backlog: number;
@@ -68,7 +82,7 @@ export class LoadControl {
   waitingLocks = 0;
   /** Returns the number of the session's unanswered requests. */
   requests = (): number => 0;
-  #sample = { startedAt: -Infinity, responses: 0, totalMs: 0, expired: 0, dropped: 0 };
+  #sample = emptySample(-Infinity);
   /** Fading sums of the samples. */
   #recent = { ms: 0, responses: 0, dropped: 0 };
   #growth: Growth | undefined;
@@ -82,8 +96,10 @@ export class LoadControl {
 
   /** Records the response to a request of the session, even if the request has timed out. */
   answered(request: CallTimes, now: number): void {
+    const responseMs = now - request.startedAt;
     this.#sample.responses += 1;
-    this.#sample.totalMs += now - request.startedAt;
+    this.#sample.totalMs += responseMs;
+    this.#sample.fastestMs = Math.min(this.#sample.fastestMs, responseMs);
     this.#streaks.answered(request, now);
   }
 
@@ -102,9 +118,9 @@ export class LoadControl {
 
   /** Called after a batch of responses. */
   responded(now: number): void {
-    const { startedAt, responses, totalMs, expired, dropped } = this.#sample;
+    const { startedAt, responses, totalMs, fastestMs, expired, dropped } = this.#sample;
     if (now - startedAt < SAMPLE.ms || responses < SAMPLE.responses) return;
-    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0, dropped: 0 };
+    this.#sample = emptySample(now);
     const responseMs = totalMs / responses;
     const recent = this.#recent;
     const ms = Math.min(now - startedAt, Math.max(totalMs, IDLE_SAMPLE_MS));
@@ -126,13 +142,8 @@ export class LoadControl {
       this.#overload.missed(Math.min(backlog / this.#bestRate, responseMs * WAIT_RESPONSES_MAX));
     } else if (overload !== undefined) {
       const load = this.#rate + recent.dropped / recent.ms;
-      const { isLinkSlow } = overload.sampled({
-        ms,
-        responseMs,
-        requests: responses + dropped,
-        rate: this.#rate,
-        load,
-      });
+      const requests = responses + dropped;
+      const { isLinkSlow } = overload.sampled({ ms, fastestMs, requests, rate: this.#rate, load });
       if (isLinkSlow) this.#baseMs = responseMs;
     }
   }
@@ -148,7 +159,7 @@ export class LoadControl {
       this.#streaks.idle(now);
     }
     const missedMs = Math.max(overload?.missedMs ?? 0, this.#streaks.failingMs(kind, now) ?? 0);
-    if (missedMs === 0 || timeoutMs > missedMs * MARGIN) return false;
+    if (missedMs === 0 || clearlyExceeds(timeoutMs, missedMs)) return false;
     const linkMs = Math.min(this.#baseMs * TARGET.overBase, timeoutMs / 2);
     const targetMs = Math.max(Math.sqrt(timeoutMs * TARGET.ms), linkMs);
     const limit = this.#rate * targetMs + SPARE_REQUESTS;
@@ -158,14 +169,15 @@ export class LoadControl {
     if (Math.max(this.requests(), largest) < limit || this.pending[kind] * cost <= largest / 2) return false;
     this.#sample.dropped += cost;
     this.#streaks.dropped(kind);
-    overload?.dropped(now);
+    overload?.dropped(now, timeoutMs);
     return true;
   }
 
   /** Called when the member or the leader has changed. An overload continues, because its load is still there. */
   reset(now: number): void {
-    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0, dropped: 0 };
+    this.#sample = emptySample(now);
     this.#growth = undefined;
+    this.#overload?.recovered();
   }
 
   get #rate(): number {
@@ -183,8 +195,9 @@ export class LoadControl {
     const peak = this.#growth;
     this.#bestRate = Math.max(this.#bestRate, this.#rate);
     const surplus = backlog + this.#expired;
+    const isHigher = peak !== undefined && clearlyExceeds(surplus, peak.surplus);
     // A backlog that neither waits in the client nor delays the responses only shows a rising load.
-    if (peak !== undefined && surplus > peak.surplus * MARGIN && (isQueued || responseMs > peak.responseMs * MARGIN)) {
+    if (isHigher && (isQueued || clearlyExceeds(responseMs, peak.responseMs))) {
       // An interrupted sample adds no rise. It does not reset `rises` either, because a shared queue also has gaps.
       this.#growth = { at: now, rises: isInterrupted ? peak.rises : peak.rises + 1, surplus, responseMs, isQueued };
       return isQueued ? peak.isQueued : !isInterrupted && this.#growth.rises >= RISES.count;
@@ -201,4 +214,8 @@ export class LoadControl {
     }
     return false;
   }
+}
+
+function emptySample(startedAt: number): Sample {
+  return { startedAt, responses: 0, totalMs: 0, fastestMs: Infinity, expired: 0, dropped: 0 };
 }

@@ -1,5 +1,5 @@
 /** One overload of a client: which timeouts fail in it, and when it ends. See contributing/adr/0047-load-shedding.md. */
-import { MARGIN } from './timeout-streaks.ts';
+import { clearlyExceeds } from './margin.ts';
 
 /** An overload ends this long, plus its missed timeout, after it was last confirmed. */
 const CALM_MS = 1_000;
@@ -7,13 +7,14 @@ const CALM_MS = 1_000;
 const LOW_SHARE = 1 / 4;
 /** The mean rate of responses covers at least this time. */
 const MEAN_MS_MIN = 500;
-/** Bursts confirm an overload if, without drops, calls would wait for this share of the missed timeout. */
+/** Bursts confirm an overload if the dropped calls would have waited for this share of their timeout. */
 const WAIT_SHARE = 3 / 4;
 
 /** All rates are per millisecond. */
 interface Sample {
   readonly ms: number;
-  readonly responseMs: number;
+  /** The shortest response time. */
+  readonly fastestMs: number;
   /** The sample's answered requests, plus the requests of its dropped calls. */
   readonly requests: number;
   /** The rate of responses in the recent samples. */
@@ -25,6 +26,8 @@ interface Sample {
 export class Overload {
   readonly #startedAt: number;
   #missedMs = 0;
+  /** The longest timeout of a dropped call. */
+  #droppedMs = 0;
   /** The rate of responses while the backlog grew. */
   #capacity = Infinity;
   #responses = 0;
@@ -32,6 +35,8 @@ export class Overload {
   #meanRate = 0;
   /** The requests that would wait if the client dropped no call. */
   #queued = 0;
+  /** Whether `#queued` grew in the last sample. */
+  #isInBurst = false;
   #sincePauseMs = Infinity;
   /** When the backlog last grew, or a call was dropped. */
   #activeAt: number;
@@ -52,13 +57,19 @@ export class Overload {
     this.#missedMs = Math.max(this.#missedMs, timeoutMs);
   }
 
-  dropped(now: number): void {
+  dropped(now: number, timeoutMs: number): void {
     this.#activeAt = now;
+    this.#droppedMs = Math.max(this.#droppedMs, timeoutMs);
   }
 
   /** Records that no request is in flight. */
   idle(): void {
     this.#sincePauseMs = 0;
+  }
+
+  /** Records the end of an outage, which must not count as a pause between bursts. */
+  recovered(): void {
+    this.#sincePauseMs = Infinity;
   }
 
   responded(now: number, responses: number): void {
@@ -75,15 +86,19 @@ export class Overload {
 
   /** Records a sample in which the backlog did not grow. */
   sampled(sample: Sample): { isLinkSlow: boolean } {
-    // The overload cannot end while responses are slower than the missed timeout, because more calls would fail too.
-    if (sample.responseMs > this.#missedMs) return { isLinkSlow: false };
+    // The overload cannot end while all responses are slower than the missed timeout, because more calls would fail too.
+    if (sample.fastestMs > this.#missedMs) return { isLinkSlow: false };
     const isStarved = sample.rate < this.#capacity * LOW_SHARE;
+    const queuedBefore = this.#queued;
     this.#calmMs = this.#isExceeded(sample) && !isStarved ? 0 : this.#calmMs + sample.ms;
+    this.#isInBurst = this.#queued > queuedBefore;
     return { isLinkSlow: isStarved && this.#calmMs > CALM_MS };
   }
 
   hasEnded(now: number): boolean {
-    return Math.max(now - this.#activeAt, this.#calmMs) > CALM_MS + this.#missedMs;
+    const endMs = CALM_MS + this.#missedMs;
+    // A burst that is still going on may yet confirm the overload.
+    return now - this.#activeAt > endMs || (this.#calmMs > endMs && !this.#isInBurst);
   }
 
   /** Returns whether the application still makes more calls than the cluster can finish in time. */
@@ -91,11 +106,11 @@ export class Overload {
     this.#sincePauseMs = requests / ms < this.#capacity * LOW_SHARE ? 0 : this.#sincePauseMs + ms;
     if (this.#sincePauseMs > CALM_MS) {
       this.#queued = 0;
-      return load > this.#capacity * MARGIN;
+      return clearlyExceeds(load, this.#capacity);
     }
     // Even a harmless burst exceeds `capacity`, which the pauses before the overload have also made too low.
     const rate = Math.max(this.#capacity, this.#meanRate);
-    const limit = rate * this.#missedMs * WAIT_SHARE;
+    const limit = rate * this.#droppedMs * WAIT_SHARE;
     this.#queued = Math.min(limit, Math.max(0, this.#queued + requests - rate * ms));
     return this.#queued === limit;
   }

@@ -2,6 +2,7 @@
  * Detects that all calls of one kind time out, although the cluster responds to them. The cause is a long queue or a slow
  * link. Dropping calls shortens the queue, but it delays the recovery from a slow link by one response time.
  */
+import { clearlyExceeds } from './margin.ts';
 
 /** The span of a streak is the timeout of its calls, but at least this time. Jitter often causes shorter streaks. */
 const SPAN_MS_MIN = 500;
@@ -18,8 +19,6 @@ const SPANS = {
 } as const;
 /** A streak needs this many failed calls per successful call with a longer timeout. Dropping a minority shortens no queue. */
 const FAILURES_PER_SUCCESS = 3;
-/** Two measurements differ if one is this many times the other. */
-export const MARGIN = 1.125;
 
 export interface CallTimes {
   readonly startedAt: number;
@@ -63,7 +62,7 @@ export class TimeoutStreaks<Kind> {
     if (this.#lateAt <= startedAt) return;
     const timeoutMs = at - startedAt;
     const streak = this.#streaks.get(kind);
-    if (streak === undefined || !isCurrent(streak, at) || timeoutMs > streak.timeoutMs * MARGIN) {
+    if (streak === undefined || !isCurrent(streak, at) || clearlyExceeds(timeoutMs, streak.timeoutMs)) {
       this.#streaks.set(kind, {
         timeoutMs,
         firstMissAt: at,
@@ -72,7 +71,7 @@ export class TimeoutStreaks<Kind> {
         failures: 1,
         successes: 0,
       });
-    } else if (timeoutMs * MARGIN >= streak.timeoutMs) {
+    } else if (!clearlyExceeds(streak.timeoutMs, timeoutMs)) {
       streak.lastMissAt = Math.max(streak.lastMissAt, at);
       streak.confirmedAt = Math.max(streak.confirmedAt, at);
       streak.failures += 1;
@@ -89,7 +88,7 @@ export class TimeoutStreaks<Kind> {
     const timeoutMs = deadlineAt - startedAt;
     if (timeoutMs < (this.#provenMs.get(kind) ?? Infinity)) this.#provenMs.set(kind, timeoutMs);
     for (const [failingKind, streak] of this.#streaks) {
-      if (timeoutMs > streak.timeoutMs * MARGIN) streak.successes += 1;
+      if (clearlyExceeds(timeoutMs, streak.timeoutMs)) streak.successes += 1;
       else if (failingKind === kind) this.#streaks.delete(kind);
     }
   }
@@ -109,7 +108,7 @@ export class TimeoutStreaks<Kind> {
     const streak = this.#streaks.get(kind);
     if (streak === undefined || !isCurrent(streak, now)) return undefined;
     // If such calls have succeeded before, the client would have seen a new queue grow.
-    const hasSucceeded = (this.#provenMs.get(kind) ?? Infinity) <= streak.timeoutMs * MARGIN;
+    const hasSucceeded = !clearlyExceeds(this.#provenMs.get(kind) ?? Infinity, streak.timeoutMs);
     const followsQueue = streak.firstMissAt - this.#sawQueueAt < spanOf(streak) * SPANS.afterQueue;
     if (!hasLasted(streak, hasSucceeded && !followsQueue ? SPANS.long : SPANS.short)) return undefined;
     return streak.failures > streak.successes * FAILURES_PER_SUCCESS ? streak.timeoutMs : undefined;

@@ -216,6 +216,25 @@ describe('a client under overload', () => {
     expect(succeeded(results)).toBeGreaterThan(900);
   });
 
+  it.each([
+    { load: 3, burstMs: 1_200, pauseMs: 1_800, timeoutMs: 100 },
+    { load: 2, burstMs: 200, pauseMs: 300, timeoutMs: 100 },
+  ])('keeps its limit between bursts of $burstMs ms whose calls would time out', async (bursts) => {
+    const { cluster, bottleneck, client } = await start();
+    bottleneck.perSecond = 2_000;
+    bottleneck.latencyMs = 10;
+    const call = (key: string) => client.kv.put(key, '', { timeout: bursts.timeoutMs });
+    await offer(cluster, 200, [100, call]);
+    await offer(cluster, 2_500, [5_000, call]);
+    const sent: Result[] = [];
+    for (let burst = 0; burst < 6; burst += 1) {
+      const [results] = await offer(cluster, bursts.burstMs, [bursts.load * 2_000, call]);
+      await advanceExactly(cluster, bursts.pauseMs);
+      if (burst >= 4) sent.push(...results.filter(({ error }) => error?.attempts !== 0));
+    }
+    expect(succeeded(sent)).toBe(sent.length);
+  });
+
   it('detects an overload that began before its first call', async () => {
     const { cluster, bottleneck, client } = await start();
     const other = await bottleneck.connect('other');

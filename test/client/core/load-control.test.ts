@@ -5,6 +5,8 @@ interface Sample {
   backlog: number;
   ms?: number;
   responseMs?: number;
+  /** The time of the sample's first response. */
+  firstMs?: number;
 }
 
 /** Plays samples of 200 responses, each of which leaves a backlog of writes. The capacity is 4 requests per millisecond. */
@@ -13,12 +15,12 @@ function play(...samples: Sample[]) {
 }
 
 function resume({ load, now }: { load: LoadControl; now: number }, samples: Sample[]) {
-  for (const { backlog, ms = 50, responseMs = backlog / 4 } of samples) {
+  for (const { backlog, ms = 50, responseMs = backlog / 4, firstMs = responseMs } of samples) {
     load.pending.write = backlog;
     load.requests = () => backlog;
     now += ms;
     for (let count = 0; count < 200; count += 1)
-      load.answered({ startedAt: now - responseMs, deadlineAt: Infinity }, now);
+      load.answered({ startedAt: now - (count === 0 ? firstMs : responseMs), deadlineAt: Infinity }, now);
     load.responded(now);
   }
   return { load, now };
@@ -61,11 +63,12 @@ it('a gap in the responses does not hide a backlog that keeps growing', () => {
 });
 
 it.each([
-  ['ends', 100, false],
-  ['continues', 400, true],
-])('an overload whose load has fallen %s if responses take %i ms', (_, responseMs, drops) => {
+  ['ends', 100, 100, false],
+  ['ends', 100, 400, false],
+  ['continues', 400, 400, true],
+])('an overload whose load has fallen %s if responses take %i to %i ms', (_, firstMs, responseMs, drops) => {
   let state = play(...GROWTH);
-  for (const sample of repeat(40, { backlog: 800, responseMs })) {
+  for (const sample of repeat(40, { backlog: 800, firstMs, responseMs })) {
     state.load.drops(state.now, 150, 'write');
     state = resume(state, [sample]);
   }
