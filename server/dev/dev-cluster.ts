@@ -65,7 +65,7 @@ export class DevCluster {
     const deps = this.#deps;
     const child = spawn(process.execPath, [...deps.command, ...member.args], {
       env: this.#plan.environment,
-      // A separate process group keeps Ctrl-C from the members, which would treat it as a second request and exit at once.
+      // A separate process group keeps Ctrl-C from the members, so that each gets a single request to stop.
       detached: true,
       windowsHide: true,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
