@@ -86,9 +86,8 @@ export class LoadControl {
   /** Fading sums of the samples. */
   #recent = { ms: 0, responses: 0, dropped: 0 };
   #growth: Growth | undefined;
-  #expired = 0;
-  /** The highest rate of responses, per millisecond, since the backlog began to grow. */
-  #bestRate = 0;
+  /** Sums of the samples since the backlog began to grow, and the highest rate of responses, per millisecond. */
+  #duringGrowth = { ms: 0, responses: 0, expired: 0, bestRate: 0 };
   /** The shortest response time since the link last became slow. */
   #baseMs = Infinity;
   #overload: Overload | undefined;
@@ -128,7 +127,9 @@ export class LoadControl {
     const isQueued = expired > 0 || backlog > SESSION_WINDOW;
     // A queue in the cluster keeps the responses coming, whereas a stall or a slower link interrupts them.
     const isInterrupted = !isQueued && responses / ms < this.#rate / 2;
-    this.#expired += expired;
+    this.#duringGrowth.ms += ms;
+    this.#duringGrowth.responses += responses;
+    this.#duringGrowth.expired += expired;
     recent.ms = (recent.ms + ms) * SAMPLE.decay;
     recent.responses = (recent.responses + responses) * SAMPLE.decay;
     recent.dropped = (recent.dropped + dropped) * SAMPLE.decay;
@@ -138,8 +139,8 @@ export class LoadControl {
     overload?.responded(now, responses);
     if (this.#grows(now, { backlog, responseMs, isQueued, isInterrupted })) {
       this.#overload ??= new Overload(now);
-      this.#overload.grew(now, this.#bestRate);
-      this.#overload.missed(Math.min(backlog / this.#bestRate, responseMs * WAIT_RESPONSES_MAX));
+      this.#overload.grew(now, this.#capacity);
+      this.#overload.missed(Math.min(backlog / this.#capacity, responseMs * WAIT_RESPONSES_MAX));
     } else if (overload !== undefined) {
       const load = this.#rate + recent.dropped / recent.ms;
       const requests = responses + dropped;
@@ -177,12 +178,18 @@ export class LoadControl {
   reset(now: number): void {
     this.#sample = emptySample(now);
     this.#growth = undefined;
-    this.#overload?.recovered();
+    this.#overload?.interrupted();
   }
 
   get #rate(): number {
     const { responses, ms } = this.#recent;
     return ms === 0 ? 0 : responses / ms;
+  }
+
+  /** The rate of responses while the backlog grew. An earlier pause lowers `bestRate`, and a stall lowers the mean. */
+  get #capacity(): number {
+    const { ms, responses, bestRate } = this.#duringGrowth;
+    return Math.max(bestRate, responses / ms);
   }
 
   #overloadAt(now: number): Overload | undefined {
@@ -193,8 +200,8 @@ export class LoadControl {
   /** Returns whether this sample shows a growing queue. */
   #grows(now: number, { backlog, responseMs, isQueued, isInterrupted }: Reading): boolean {
     const peak = this.#growth;
-    this.#bestRate = Math.max(this.#bestRate, this.#rate);
-    const surplus = backlog + this.#expired;
+    this.#duringGrowth.bestRate = Math.max(this.#duringGrowth.bestRate, this.#rate);
+    const surplus = backlog + this.#duringGrowth.expired;
     const isHigher = peak !== undefined && clearlyExceeds(surplus, peak.surplus);
     // A backlog that neither waits in the client nor delays the responses only shows a rising load.
     if (isHigher && (isQueued || clearlyExceeds(responseMs, peak.responseMs))) {
@@ -210,7 +217,7 @@ export class LoadControl {
       now - peak.at > RISES.gap * (peak.responseMs + SAMPLE.ms);
     if (isOutdated) {
       this.#growth = { at: now, rises: 0, surplus: backlog, responseMs, isQueued: false };
-      [this.#expired, this.#bestRate] = [0, this.#rate];
+      this.#duringGrowth = { ms: 0, responses: 0, expired: 0, bestRate: this.#rate };
     }
     return false;
   }

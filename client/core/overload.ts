@@ -35,8 +35,6 @@ export class Overload {
   #meanRate = 0;
   /** The requests that would wait if the client dropped no call. */
   #queued = 0;
-  /** Whether `#queued` grew in the last sample. */
-  #isInBurst = false;
   #sincePauseMs = Infinity;
   /** When the backlog last grew, or a call was dropped. */
   #activeAt: number;
@@ -67,8 +65,8 @@ export class Overload {
     this.#sincePauseMs = 0;
   }
 
-  /** Records the end of an outage, which must not count as a pause between bursts. */
-  recovered(): void {
+  /** Records a lost stream or a new leader. The gap in the responses is not a pause between bursts. */
+  interrupted(): void {
     this.#sincePauseMs = Infinity;
   }
 
@@ -77,28 +75,24 @@ export class Overload {
     this.#meanRate = Math.max(this.#meanRate, this.#responses / Math.max(MEAN_MS_MIN, now - this.#startedAt));
   }
 
-  /** Records a sample in which the backlog grew. `rate` is the best rate of responses during that growth. */
-  grew(now: number, rate: number): void {
-    this.#capacity = Math.min(this.#capacity, rate);
+  /** Records a sample in which the backlog grew. */
+  grew(now: number, capacity: number): void {
+    this.#capacity = Math.min(this.#capacity, capacity);
     this.#activeAt = now;
     this.#calmMs = 0;
   }
 
   /** Records a sample in which the backlog did not grow. */
   sampled(sample: Sample): { isLinkSlow: boolean } {
-    // The overload cannot end while all responses are slower than the missed timeout, because more calls would fail too.
+    // A sample with only late responses does not count as calm, because more calls would fail too.
     if (sample.fastestMs > this.#missedMs) return { isLinkSlow: false };
     const isStarved = sample.rate < this.#capacity * LOW_SHARE;
-    const queuedBefore = this.#queued;
     this.#calmMs = this.#isExceeded(sample) && !isStarved ? 0 : this.#calmMs + sample.ms;
-    this.#isInBurst = this.#queued > queuedBefore;
     return { isLinkSlow: isStarved && this.#calmMs > CALM_MS };
   }
 
   hasEnded(now: number): boolean {
-    const endMs = CALM_MS + this.#missedMs;
-    // A burst that is still going on may yet confirm the overload.
-    return now - this.#activeAt > endMs || (this.#calmMs > endMs && !this.#isInBurst);
+    return Math.max(now - this.#activeAt, this.#calmMs) > CALM_MS + this.#missedMs;
   }
 
   /** Returns whether the application still makes more calls than the cluster can finish in time. */
@@ -108,7 +102,7 @@ export class Overload {
       this.#queued = 0;
       return clearlyExceeds(load, this.#capacity);
     }
-    // Even a harmless burst exceeds `capacity`, which the pauses before the overload have also made too low.
+    // Even a harmless burst exceeds the capacity, so calculate how long its calls would wait.
     const rate = Math.max(this.#capacity, this.#meanRate);
     const limit = rate * this.#droppedMs * WAIT_SHARE;
     this.#queued = Math.min(limit, Math.max(0, this.#queued + requests - rate * ms));

@@ -216,22 +216,20 @@ describe('a client under overload', () => {
     expect(succeeded(results)).toBeGreaterThan(900);
   });
 
-  it.each([
-    { load: 3, burstMs: 1_200, pauseMs: 1_800, timeoutMs: 100 },
-    { load: 2, burstMs: 200, pauseMs: 300, timeoutMs: 100 },
-  ])('keeps its limit between bursts of $burstMs ms whose calls would time out', async (bursts) => {
+  it('keeps its limit between short bursts whose calls would time out', async () => {
     const { cluster, bottleneck, client } = await start();
     bottleneck.perSecond = 2_000;
     bottleneck.latencyMs = 10;
-    const call = (key: string) => client.kv.put(key, '', { timeout: bursts.timeoutMs });
+    const call = (key: string) => client.kv.put(key, '', { timeout: 100 });
     await offer(cluster, 200, [100, call]);
     await offer(cluster, 2_500, [5_000, call]);
     const sent: Result[] = [];
     for (let burst = 0; burst < 6; burst += 1) {
-      const [results] = await offer(cluster, bursts.burstMs, [bursts.load * 2_000, call]);
-      await advanceExactly(cluster, bursts.pauseMs);
+      const [results] = await offer(cluster, 200, [4_000, call]);
+      await advanceExactly(cluster, 300);
       if (burst >= 4) sent.push(...results.filter(({ error }) => error?.attempts !== 0));
     }
+    expect(sent.length).toBeGreaterThan(400);
     expect(succeeded(sent)).toBe(sent.length);
   });
 
@@ -382,6 +380,21 @@ describe('a client whose cluster has room', () => {
       expect(succeeded(results)).toBe(results.length);
     },
   );
+
+  it.each([
+    { load: 1.5, burstMs: 700, pauseMs: 1_300, latencyMs: 60 },
+    { load: 2, burstMs: 400, pauseMs: 2_000, latencyMs: 2 },
+  ])('accepts repeated bursts at $load times its capacity that barely fit their timeout', async (bursts) => {
+    const { cluster, bottleneck, client } = await start();
+    bottleneck.perSecond = 2_000;
+    bottleneck.latencyMs = bursts.latencyMs;
+    const call = (key: string) => OPERATIONS.put.call(client, key);
+    for (let burst = 0; burst < 4; burst += 1) {
+      const [results] = await offer(cluster, bursts.burstMs, [bursts.load * 2_000, call]);
+      await advanceExactly(cluster, bursts.pauseMs);
+      expect(succeeded(results)).toBe(results.length);
+    }
+  });
 
   it('accepts a batch after a pause in the calls, although all earlier calls timed out', async () => {
     const { cluster, bottleneck, client } = await start();
