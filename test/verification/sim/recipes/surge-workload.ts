@@ -3,6 +3,7 @@
  * partitions of a stopped worker must have new owners long before `rebalanceDelay` has passed.
  */
 import type { Partition } from '../../../../client/index.ts';
+import { decodeWorker } from '../../../../common/recipes/sets.ts';
 import { chance, pick } from '../workload/draw.ts';
 import type { MakeWorkload, WorkloadDeps } from '../world/workload-deps.ts';
 import { Deployment, type Program, sleep } from './deployment.ts';
@@ -46,6 +47,13 @@ export const makeSurgeWorkload: MakeWorkload = (_plan, deps) => {
         ? checks.unsettledPartitions([...deployment.pods.keys()].map(({ args }) => args.process))
         : `the log does not have ${size} workers`,
     );
+  /** A worker stores 0 until it has seen a stable set. After many failed dials, its watch can take several seconds to resume. */
+  const awaitExpected = (): Promise<void> =>
+    deployment.expectWithin(SETTLE_MS, 'progress-partitions-unsettled', () => {
+      const records = [...checks.stateAt('partitions/p/workers/').values()];
+      const isNew = records.some((text) => decodeWorker(text)?.expected === 0);
+      return isNew ? 'a worker has not learned how many workers to expect' : undefined;
+    });
 
   return {
     drainMs: 2 * SETTLE_MS,
@@ -57,6 +65,7 @@ export const makeSurgeWorkload: MakeWorkload = (_plan, deps) => {
       await settle();
       // The workers learn how many of them to expect.
       await sleep(clock, 1.5 * REBALANCE_DELAY_MS);
+      await awaitExpected();
       await settle();
       const stopChecking = checkGaps(deps, deployment, checks);
       for (let count = 0; count < 2; count += 1) await replaceOldest();
