@@ -11,7 +11,7 @@ const MEAN_MS_MIN = 500;
 const WAIT_SHARE = 3 / 4;
 
 /** All rates are per millisecond. */
-interface Sample {
+interface SampleSummary {
   readonly ms: number;
   /** The shortest response time. */
   readonly fastestMs: number;
@@ -83,7 +83,7 @@ export class Overload {
   }
 
   /** Records a sample in which the backlog did not grow. */
-  sampled(sample: Sample): { isLinkSlow: boolean } {
+  sampled(sample: SampleSummary): { isLinkSlow: boolean } {
     // A sample with only late responses does not count as calm, because more calls would fail too.
     if (sample.fastestMs > this.#missedMs) return { isLinkSlow: false };
     const isStarved = sample.rate < this.#capacity * LOW_SHARE;
@@ -96,7 +96,7 @@ export class Overload {
   }
 
   /** Returns whether the application still makes more calls than the cluster can finish in time. */
-  #isExceeded({ ms, requests, load }: Sample): boolean {
+  #isExceeded({ ms, requests, load }: SampleSummary): boolean {
     this.#sincePauseMs = requests / ms < this.#capacity * LOW_SHARE ? 0 : this.#sincePauseMs + ms;
     if (this.#sincePauseMs > CALM_MS) {
       this.#queued = 0;
@@ -104,6 +104,7 @@ export class Overload {
     }
     // Even a harmless burst exceeds the capacity, so calculate how long its calls would wait.
     const rate = Math.max(this.#capacity, this.#meanRate);
+    // Until the first drop, the limit is 0 and every burst confirms the overload. It then ends only by `#activeAt`.
     const limit = rate * this.#droppedMs * WAIT_SHARE;
     this.#queued = Math.min(limit, Math.max(0, this.#queued + requests - rate * ms));
     return this.#queued === limit;
