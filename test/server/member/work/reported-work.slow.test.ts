@@ -67,15 +67,21 @@ describe.runIf(requirePeer('quorate'))('an election whose terms end with an erro
     expect(await findings()).toEqual([]);
   });
 
-  it('is not reported under fake timers, on which grpc-js would leave a timer', async () => {
-    const { url } = await startTimedMember();
-    const app = await connect(url);
-    onTestFinished(() => app.close({ timeout: 0 }));
+  it('is not reported under fake timers, on which grpc-js would leave a timer after each unary call', async () => {
+    const { server, client, clock, findings } = await startTimedMember();
+    // The number of fake timers would include those of channels that other tests in this process have closed.
+    const unary = vi.spyOn(server.inProcess, 'unary');
+    const app = await client('app');
+    unary.mockClear();
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     onTestFinished(() => void vi.useRealTimers());
-    await app.election('indexer').lead(() => undefined);
+    const election = app.election('indexer');
+    for (const body of [() => undefined, fail, fail, fail]) await election.lead(body).catch(() => undefined);
     await app.kv.put('k', 'v');
-    expect(vi.getTimerCount()).toBe(0);
+    await clock.advance(4_000);
+    expect(unary.mock.calls.map(([method]) => method)).toEqual([]);
+    vi.useRealTimers();
+    expect(await findings()).toEqual([]);
   });
 
   it('is reported for processes that exit after one term each, until a term of another one returns', async () => {
@@ -149,13 +155,13 @@ describe.runIf(requirePeer('quorate'))('reported work', () => {
   });
 
   it('names a stalled lock and its client only to its readers, and accepts reports only from its writers', async () => {
-    const { url, client, clock, enableAuth, toolsOf } = await startTimedMember();
+    const { server, client, clock, enableAuth, toolsOf } = await startTimedMember();
     inBackground((await client('app')).mutex('export').run(hang, { progressTimeout: 5_000 }));
     await clock.advance(6_000);
     await enableAuth({ reader: ['read', 'shop/'], outsider: ['readwrite', 'own/'] });
     const fields = { kind: 'lock-stalled', partition: 0, token: 1, count: 0, durationMs: 0, error: '' } as const;
     for (const username of ['reader', 'outsider']) {
-      const user = await connect(url, { auth: { user: username, password: 'secret' } });
+      const user = await connect(server, { clock, auth: { user: username, password: 'secret' } });
       onTestFinished(() => user.close({ timeout: 0 }));
       const names = ['shop/mutex/a', 'own/mutex/a'].map((name) => Buffer.from(name));
       await user.admin.rpc.write(REPORT_SERVICE, 'report', {
