@@ -4,7 +4,6 @@
  * and fails its calls, and the owner creates a new channel.
  */
 import type { Socket } from 'node:net';
-import { addAbortSignal } from 'node:stream';
 import { type ChannelOptions, Client, connectivityState, status, type StatusObject } from '@grpc/grpc-js';
 import { abortableTarget } from '../../common/platform/abortable-target.ts';
 import { Dialer } from '../../common/platform/dialer.ts';
@@ -60,10 +59,8 @@ export class GrpcChannel {
     this.#settings = settings;
     const dialed = proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`;
     const path = socketPathOf(address);
-    const { target, options } =
-      path === undefined
-        ? abortableTarget(dialed, this.#sockets.signal, offset)
-        : { target: `unix:${path}`, options: {} };
+    const uri = path === undefined ? (`dns:${dialed}` as const) : (`unix:${path}` as const);
+    const { target, options } = abortableTarget(uri, this.#sockets.signal, offset);
     const prepare = (socket: Socket): Promise<Socket> =>
       this.#onSocket(socket).then(() => tls?.secure(socket, authorityOf(address)) ?? socket);
     const credentials = new Dialer(prepare, { isSecure: tls !== undefined, onDial: () => this.#onDial() });
@@ -152,8 +149,6 @@ export class GrpcChannel {
     const { address, proxy } = this.#settings;
     // Before the TLS or HTTP/2 handshake the socket has no error listener, and aborting it emits an error.
     socket.on('error', () => undefined);
-    // A Unix socket connects or fails at once, so it needs the signal only from here on.
-    if (socketPathOf(address) !== undefined) addAbortSignal(this.#sockets.signal, socket);
     if (proxy !== undefined) {
       await openTunnel(socket, proxy, address).catch((error: Error) => {
         throw new Error(`${PROXY_FAILED}: ${error.message}`, { cause: error });

@@ -1,18 +1,21 @@
 /**
  * grpc-js has no connect timeout, and closing a channel does not close a socket that is still connecting. It does pass each
- * resolved address to `net.connect` unchanged, so this resolver adds an AbortSignal to the results of the DNS resolver.
+ * resolved address to `net.connect` unchanged, so this resolver adds an AbortSignal to the results of grpc-js's own resolvers.
  */
 import { setMaxListeners } from 'node:events';
 import { type ChannelOptions, experimental } from '@grpc/grpc-js';
 
-const SCHEME = 'quorate-dns';
+const SCHEME_PREFIX = 'quorate-';
+const SCHEMES = ['dns', 'unix'] as const;
 const SIGNAL_OPTION = 'quorate.socket_signal';
 const OFFSET_OPTION = 'quorate.address_offset';
 
-class AbortableResolver implements experimental.Resolver {
-  readonly #dns: experimental.Resolver;
+const innerSchemeOf = ({ scheme = '' }: experimental.GrpcUri): string => scheme.slice(SCHEME_PREFIX.length);
 
-  constructor({ path }: experimental.GrpcUri, listener: experimental.ResolverListener, options: ChannelOptions) {
+class AbortableResolver implements experimental.Resolver {
+  readonly #inner: experimental.Resolver;
+
+  constructor(uri: experimental.GrpcUri, listener: experimental.ResolverListener, options: ChannelOptions) {
     const signal = options[SIGNAL_OPTION] as AbortSignal;
     const withSignal = ({ addresses }: experimental.Endpoint): experimental.Endpoint => ({
       addresses: addresses.map((address) => ({
@@ -29,38 +32,38 @@ class AbortableResolver implements experimental.Resolver {
       const first = (options[OFFSET_OPTION] as number) % Math.max(1, endpoints.length);
       return [...endpoints.slice(first), ...endpoints.slice(0, first)];
     };
-    this.#dns = experimental.createResolver(
-      { scheme: 'dns', path },
-      (result, ...rest) =>
-        listener(result.ok ? { ok: true, value: rotated(result.value).map(withSignal) } : result, ...rest),
-      options,
-    );
+    const onResult: experimental.ResolverListener = (result, ...rest) => {
+      // grpc-js delivers a pending result even after the channel is closed. The channel would then reconnect forever.
+      if (signal.aborted) return true;
+      return listener(result.ok ? { ok: true, value: rotated(result.value).map(withSignal) } : result, ...rest);
+    };
+    this.#inner = experimental.createResolver({ ...uri, scheme: innerSchemeOf(uri) }, onResult, options);
   }
 
-  static getDefaultAuthority({ path }: experimental.GrpcUri): string {
-    return path;
+  static getDefaultAuthority(uri: experimental.GrpcUri): string {
+    return innerSchemeOf(uri) === 'unix' ? 'localhost' : uri.path;
   }
 
   updateResolution(): void {
-    this.#dns.updateResolution();
+    this.#inner.updateResolution();
   }
 
   destroy(): void {
-    this.#dns.destroy();
+    this.#inner.destroy();
   }
 }
 
 /**
- * Returns the target and options of a channel to `address` (host:port). Aborting `signal` destroys all its sockets. The
- * channel tries the name's IP addresses in a cycle that starts at the index `offset`.
+ * Returns the target and options of a channel to `target` (`dns:host:port` or `unix:path`). Aborting `signal` destroys all
+ * its sockets. The channel tries the name's IP addresses in a cycle that starts at the index `offset`.
  */
 export function abortableTarget(
-  address: string,
+  target: `${(typeof SCHEMES)[number]}:${string}`,
   signal: AbortSignal,
   offset = 0,
 ): { readonly target: string; readonly options: ChannelOptions } {
   // Each socket adds a listener, and a name can have many addresses.
   setMaxListeners(0, signal);
-  experimental.registerResolver(SCHEME, AbortableResolver);
-  return { target: `${SCHEME}:${address}`, options: { [SIGNAL_OPTION]: signal, [OFFSET_OPTION]: offset } };
+  for (const scheme of SCHEMES) experimental.registerResolver(SCHEME_PREFIX + scheme, AbortableResolver);
+  return { target: SCHEME_PREFIX + target, options: { [SIGNAL_OPTION]: signal, [OFFSET_OPTION]: offset } };
 }

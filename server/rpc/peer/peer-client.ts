@@ -45,7 +45,7 @@ class PeerClient extends Client {
   readonly #connectTimer: NodeJS.Timeout;
 
   constructor(address: string, channelCredentials: ChannelCredentials, sockets = new AbortController()) {
-    const { target, options } = abortableTarget(address, sockets.signal);
+    const { target, options } = abortableTarget(`dns:${address}`, sockets.signal);
     let isLate = false;
     // Report a connect timeout as such. grpc-js would report only that the channel was closed.
     const explainTimeout: Interceptor = (call, nextCall) =>
@@ -58,8 +58,7 @@ class PeerClient extends Client {
       });
     super(target, channelCredentials, { ...PEER_CHANNEL_OPTIONS, ...options, interceptors: [explainTimeout] });
     this.#sockets = sockets;
-    // Use a timer for the connect timeout. After `close`, grpc-js's waitForReady would make the channel connect again
-    // and retry forever.
+    // Use a timer for the connect timeout. After `close`, grpc-js's waitForReady would resolve the name again.
     this.#connectTimer = setTimeout(() => {
       if (this.getChannel().getConnectivityState(false) === connectivityState.READY) return;
       isLate = true;

@@ -3,12 +3,16 @@ import { promises as dns } from 'node:dns';
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import net, { type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { connectivityState } from '@grpc/grpc-js';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../client/lib/logger.ts';
 import {
   type ChannelSettings,
   DIAL_TIMEOUT_MS,
   DIALS_MAX,
+  GrpcChannel,
   QUEUE_TIMEOUT_MS,
 } from '../../../client/transport/grpc-channel.ts';
 import { GrpcConnection } from '../../../client/transport/grpc-connection.ts';
@@ -16,6 +20,7 @@ import { TlsMaterial } from '../../../client/transport/tls-credentials.ts';
 import type { CallStatus } from '../../../client/transport/transport.ts';
 import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../harness/silent-addresses.ts';
 import { VirtualClock } from '../../server/node/virtual-clock.ts';
+import { temporaryFolder } from '../../server/storage/disk-kit.ts';
 
 function setUp(port: number, settings: Partial<ChannelSettings> = {}) {
   const lookup = vi.spyOn(dns, 'lookup').mockResolvedValue([{ address: '127.0.0.1', family: 4 }] as never);
@@ -109,4 +114,17 @@ it('GrpcTransport replaces its AbortSignal after many reconnects, so it retains 
     }
   };
   expect(new Set(dials.filter((dial) => dial.port === port).map(signalOf)).size).toBeGreaterThan(1);
+});
+
+it.each([
+  { kind: 'an IP address', addressOf: async () => `127.0.0.1:${await portThatStaysSilent()}` },
+  { kind: 'a Unix socket', addressOf: async () => `unix://${join(temporaryFolder(), 'member.sock')}` },
+])('a channel to $kind stays closed if it is closed before the address is resolved', async ({ addressOf }) => {
+  const settings = { address: await addressOf(), proxy: undefined, tls: undefined, clock: new VirtualClock() };
+  const channel = new GrpcChannel({ ...settings, options: { 'grpc.enable_http_proxy': 0 } }, 0);
+  onTestFinished(() => channel.close());
+  channel.client.getChannel().getConnectivityState(true);
+  channel.close();
+  await nextTurn();
+  expect(channel.client.getChannel().getConnectivityState(false)).toBe(connectivityState.SHUTDOWN);
 });

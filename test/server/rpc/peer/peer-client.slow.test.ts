@@ -1,7 +1,10 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { connectivityState } from '@grpc/grpc-js';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { fetchDescription } from '../../../../server/rpc/peer/describe.ts';
 import { freePort } from '../../../harness/ports.ts';
 import { fetchState } from '../../../../server/rpc/peer/state-fetch.ts';
+import { peerClient } from '../../../../server/rpc/peer/peer-client.ts';
 import { hello } from '../../../../server/rpc/peer/peer-frames.ts';
 import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../../harness/silent-addresses.ts';
 import { VirtualClock } from '../../node/virtual-clock.ts';
@@ -33,4 +36,12 @@ it('a peer client that is closed after a failed call does not reconnect', async 
   expect(vi.getTimerCount()).toBeGreaterThan(0);
   await vi.advanceTimersByTimeAsync(60_000);
   expect(sockets().map(({ destroyed }) => destroyed)).toEqual([true]);
+});
+
+it('a peer client stays closed if it is closed before the address is resolved', async () => {
+  const client = peerClient({ url: `http://127.0.0.1:${await portThatStaysSilent()}`, certificates: undefined });
+  client.getChannel().getConnectivityState(true);
+  client.close();
+  await nextTurn();
+  expect(client.getChannel().getConnectivityState(false)).toBe(connectivityState.SHUTDOWN);
 });
