@@ -34,6 +34,7 @@ class AbortableResolver implements experimental.Resolver {
     };
     const onResult: experimental.ResolverListener = (result, ...rest) => {
       // grpc-js delivers a pending result even after the channel is closed. The channel would then reconnect forever.
+      // Returning true reports the dropped result as accepted, so that the DNS resolver does not retry.
       if (signal.aborted) return true;
       return listener(result.ok ? { ok: true, value: rotated(result.value).map(withSignal) } : result, ...rest);
     };
@@ -54,16 +55,16 @@ class AbortableResolver implements experimental.Resolver {
 }
 
 /**
- * Returns the target and options of a channel to `target` (`dns:host:port` or `unix:path`). Aborting `signal` destroys all
- * its sockets. The channel tries the name's IP addresses in a cycle that starts at the index `offset`.
+ * Returns the target and options of a channel to `uri` (`dns:host:port` or `unix:path`). Aborting `signal` destroys all
+ * its sockets. For a host name, the channel tries its IP addresses in a cycle that starts at the index `offset`.
  */
 export function abortableTarget(
-  target: `${(typeof SCHEMES)[number]}:${string}`,
+  uri: `${(typeof SCHEMES)[number]}:${string}`,
   signal: AbortSignal,
   offset = 0,
 ): { readonly target: string; readonly options: ChannelOptions } {
   // Each socket adds a listener, and a name can have many addresses.
   setMaxListeners(0, signal);
   for (const scheme of SCHEMES) experimental.registerResolver(SCHEME_PREFIX + scheme, AbortableResolver);
-  return { target: SCHEME_PREFIX + target, options: { [SIGNAL_OPTION]: signal, [OFFSET_OPTION]: offset } };
+  return { target: SCHEME_PREFIX + uri, options: { [SIGNAL_OPTION]: signal, [OFFSET_OPTION]: offset } };
 }

@@ -67,9 +67,9 @@ describe.runIf(requirePeer('quorate'))('an election whose terms end with an erro
     expect(await findings()).toEqual([]);
   });
 
-  it('is not reported under fake timers, on which grpc-js would leave a timer after each unary call', async () => {
+  it('is not reported under fake timers, because a unary call would leave a grpc-js timer pending', async () => {
     const { server, client, clock, findings } = await startTimedMember();
-    // The number of fake timers would include those of channels that other tests in this process have closed.
+    // Count unary calls instead of fake timers, because channels that other tests have closed can still set timers.
     const unary = vi.spyOn(server.inProcess, 'unary');
     const app = await client('app');
     unary.mockClear();
