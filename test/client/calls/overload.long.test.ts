@@ -53,6 +53,22 @@ async function offer(cluster: TestCluster, ms: number, ...loads: [number, (name:
   return results as [Result[], Result[], Result[]];
 }
 
+/** Offers `count` bursts, each followed by a pause. Returns the results of the calls in the bursts. */
+async function offerBursts(
+  cluster: TestCluster,
+  count: number,
+  call: (name: string) => Promise<unknown>,
+  burst: { ms: number; perSecond: number },
+  pause: { ms: number; perSecond?: number },
+) {
+  const results: Result[] = [];
+  for (let done = 0; done < count; done += 1) {
+    results.push(...(await offer(cluster, burst.ms, [burst.perSecond, call]))[0]);
+    await offer(cluster, pause.ms, [pause.perSecond ?? 0, call]);
+  }
+  return results;
+}
+
 const succeeded = (results: readonly Result[]): number => results.filter(({ ms }) => ms !== undefined).length;
 
 async function start(members = 1) {
@@ -223,12 +239,9 @@ describe('a client under overload', () => {
     const call = (key: string) => client.kv.put(key, '', { timeout: 100 });
     await offer(cluster, 200, [100, call]);
     await offer(cluster, 2_500, [5_000, call]);
-    const sent: Result[] = [];
-    for (let burst = 0; burst < 6; burst += 1) {
-      const [results] = await offer(cluster, 200, [4_000, call]);
-      await advanceExactly(cluster, 300);
-      if (burst >= 4) sent.push(...results.filter(({ error }) => error?.attempts !== 0));
-    }
+    const bursts = (count: number) => offerBursts(cluster, count, call, { ms: 200, perSecond: 4_000 }, { ms: 300 });
+    await bursts(4);
+    const sent = (await bursts(2)).filter(({ error }) => error?.attempts !== 0);
     expect(sent.length).toBeGreaterThan(400);
     expect(succeeded(sent)).toBe(sent.length);
   });
@@ -363,14 +376,14 @@ describe('a client whose cluster has room', () => {
       const { requests } = OPERATIONS[name];
       const call = (key: string) => OPERATIONS[name].call(client, key);
       const capacity = REQUESTS_PER_SECOND / requests;
-      const bursts = async (count: number, load: number, pauseMs: number, rateInPauses: number) => {
-        const results: Result[] = [];
-        for (let burst = 0; burst < count; burst += 1) {
-          results.push(...(await offer(cluster, 100, [load * capacity, call]))[0]);
-          await offer(cluster, pauseMs, [rateInPauses, call]);
-        }
-        return results;
-      };
+      const bursts = (count: number, load: number, pauseMs: number, rateInPauses: number) =>
+        offerBursts(
+          cluster,
+          count,
+          call,
+          { ms: 100, perSecond: load * capacity },
+          { ms: pauseMs, perSecond: rateInPauses },
+        );
       // The pauses before the peak lower the first measurement of the capacity.
       await bursts(3, 1.5, 900, 0);
       await offer(cluster, 2_500, [peak * capacity, call]);
@@ -389,11 +402,9 @@ describe('a client whose cluster has room', () => {
     bottleneck.perSecond = 2_000;
     bottleneck.latencyMs = bursts.latencyMs;
     const call = (key: string) => OPERATIONS.put.call(client, key);
-    for (let burst = 0; burst < 4; burst += 1) {
-      const [results] = await offer(cluster, bursts.burstMs, [bursts.load * 2_000, call]);
-      await advanceExactly(cluster, bursts.pauseMs);
-      expect(succeeded(results)).toBe(results.length);
-    }
+    const burst = { ms: bursts.burstMs, perSecond: bursts.load * 2_000 };
+    const results = await offerBursts(cluster, 4, call, burst, { ms: bursts.pauseMs });
+    expect(succeeded(results)).toBe(results.length);
   });
 
   it('accepts a batch after a pause in the calls, although all earlier calls timed out', async () => {
